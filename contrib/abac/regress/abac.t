@@ -8,8 +8,8 @@ import subprocess
 import time
 
 import claviger
-from claviger.auth.modulehost import LONG, Clock, Module, Reader, try_module
-from claviger.harness.scratch import path, write
+from claviger import path, write
+from claviger.auth.modulehost import LONG, Module, Reader, try_module
 
 TAP = claviger.Tap()
 ACCESS = '', 'read', 'write', 'readwrite'
@@ -270,7 +270,7 @@ def test_windows():
         run = subprocess.run(
             [
                 *clock,
-                os.path.join(claviger.BINDIR, 'clav_module'),
+                claviger.program('clav_module'),
                 'abac',
                 'file=' + path('rules'),
                 'limits',
@@ -291,7 +291,7 @@ def test_windows():
 def test_recheck():
     """The server is told when the next window begins or ends, if that is within
     a minute."""
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     clock.advance(65 - int(clock.time()) % 60)  # five seconds into a minute
     now = datetime.datetime.fromtimestamp(clock.time(), datetime.timezone.utc)
     end = now.timestamp() // 60 * 60 + 60

@@ -7,12 +7,8 @@ import os
 import threading
 
 import claviger
-from claviger.auth import access
+from claviger import Cluster, Stream, write
 from claviger.auth.access import DENIED, outcome, told
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 EDITS = 6
@@ -22,8 +18,7 @@ def deny(path, client, key):
     """Replace the rules, and wait until they are in force."""
     os.rename(write('next', 'deny read prefix %s for all\n' % key), path)
     assert claviger.wait_until(
-        lambda: outcome(lambda: call(client, 'KV/Range', key=key.encode()))
-        == DENIED
+        lambda: outcome(lambda: client.range(key.encode())) == DENIED
     )
 
 
@@ -31,18 +26,14 @@ def count_up(client, key, is_over):
     """Each put must be applied once, and return its predecessor."""
     number = 0
     while not is_over.is_set():
-        earlier = call(
-            client, 'KV/Put', key=key, value=b'%d' % (number + 1), prev_kv=True
-        ).prev_kv
+        earlier = client.put(key, b'%d' % (number + 1), prev_kv=True).prev_kv
         assert (earlier.version, int(earlier.value or 0)) == (number, number)
         number += 1
 
 
 def main():
     path = write('rules', '# none\n')
-    cluster = Cluster(
-        1, ['--modules=abac file=' + path], kind=access.Member
-    ).start()
+    cluster = Cluster(1, ['--modules=abac file=' + path], console=True).start()
     cluster.enable_auth()
     member = cluster[0]
     client = claviger.Client(member, token=member.add_user('ann'))

@@ -11,8 +11,8 @@ import subprocess
 import time
 
 import claviger
+from claviger import path
 from claviger.auth.modulehost import Module, try_module
-from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 CHECK = os.path.join(

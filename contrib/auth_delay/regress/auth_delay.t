@@ -5,7 +5,7 @@ forget."""
 import itertools
 
 import claviger
-from claviger.auth.modulehost import Clock, Module
+from claviger.auth.modulehost import Module
 
 TAP = claviger.Tap()
 HERE, THERE = '192.0.2.7', '192.0.2.8'
@@ -45,7 +45,7 @@ def guess(module, times, user='alice', address=HERE, **more):
 
 
 def test_locks():
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = Module('auth_delay', clock, lock_seconds=100)
     TAP.equal(
         guess(module, 4), 4, 'four logins with wrong passwords are admitted'

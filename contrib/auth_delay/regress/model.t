@@ -8,7 +8,7 @@ import random
 import re
 
 import claviger
-from claviger.auth.modulehost import Clock, Module
+from claviger.auth.modulehost import Module
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TAP = claviger.Tap()
@@ -83,7 +83,7 @@ def first_difference(seed):
         rng.randint(1, 6),
         *(unit * rng.randint(*ends) for ends in ((1, 8), (1, 3), (3, 12))),
     )
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = Module('auth_delay', clock, entries=32, **options._asdict())
     revisions = {'alice': 1, 'bob': 1, 'token': 1}
     counts = collections.defaultdict(Count)
@@ -239,7 +239,7 @@ def test_guesses_per_hour():
 
     # bob's attacker never pauses, which shows that the module's defaults allow
     # no more than the model
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = Module('auth_delay', clock)
     passwords = iter(range(1000000))
     count, planned, greedy, expected = Count(), [], [], []

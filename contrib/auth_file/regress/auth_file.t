@@ -9,9 +9,8 @@ import statistics
 import time
 
 import claviger
+from claviger import path
 from claviger.auth.modulehost import Module, try_module
-from claviger.harness import scratch
-from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 # cheap ones, of the passwords "argon secret" and so on
@@ -33,7 +32,7 @@ USERS, TOKENS = path('users'), path('tokens')
 
 
 def write(file, *lines, mode=0o600):
-    scratch.write(file, ''.join(line + '\n' for line in lines), mode)
+    claviger.write(file, ''.join(line + '\n' for line in lines), mode)
 
 
 def who(report):

@@ -7,9 +7,9 @@ import threading
 import time
 
 import claviger
-from claviger.auth.modulehost import SILENT_DNS, Clock, Module, try_module
+from claviger import path
+from claviger.auth.modulehost import SILENT_DNS, Module, try_module
 from claviger.auth.webservice import Service, make_certificates
-from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 ALICE = {'user': 'alice', 'password': 'secret'}
@@ -365,7 +365,7 @@ def check_client_certificate(identities):
 
 def check_cache_capacity(identities):
     service = Service(identities, certificate=None)
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = Module('auth_http', clock, url=service.url, cache_seconds=86400)
 
     def accepted(users):
@@ -400,7 +400,7 @@ def check_cache_capacity(identities):
 
 def check_cache(identities):
     service = Service(identities, certificate=None)
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = Module('auth_http', clock, url=service.url, cache_seconds=1000)
     for _ in range(3):
         check(module, 'repeated logins with the same credentials succeed', 'ok')

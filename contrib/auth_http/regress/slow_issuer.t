@@ -8,14 +8,9 @@ import os
 import threading
 
 import claviger
-from claviger import reload
-from claviger.auth import access
+from claviger import Cluster, Stream, reload, write
 from claviger.auth.access import BAD_TOKEN, DENIED, outcome, told
 from claviger.auth.webservice import Service
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -47,9 +42,7 @@ def watch(client):
 
 
 def put(client, value):
-    return outcome(
-        lambda: call(client, 'KV/Put', key=b'k', value=value, prev_kv=True)
-    )
+    return outcome(lambda: client.put(b'k', value, prev_kv=True))
 
 
 def main():
@@ -66,7 +59,7 @@ def main():
             '--module-timeout=100s',
             '--modules=abac file=' + policy,
         ],
-        kind=access.Member,
+        console=True,
     ).start()
     cluster.enable_auth()
     member = cluster[0]
@@ -96,8 +89,7 @@ def main():
     os.rename(write('next', 'deny read prefix other for all\n'), policy)
     TAP.ok(
         claviger.wait_until(
-            lambda: outcome(lambda: call(guest, 'KV/Range', key=b'other'))
-            == DENIED
+            lambda: outcome(lambda: guest.range(b'other')) == DENIED
         ),
         'a new policy takes effect while the issuer hangs',
     )

@@ -11,11 +11,11 @@ import threading
 import time
 
 import claviger
+from claviger import path, write
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import unb64, url64
-from claviger.auth.modulehost import LONG, SILENT_DNS, Clock, Module, try_module
+from claviger.auth.modulehost import LONG, SILENT_DNS, Module, try_module
 from claviger.auth.webservice import Proxy, Service, make_certificates
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 ISSUER = 'https://issuer.example'
@@ -742,7 +742,7 @@ def check_options():
 
 
 def check_file(one, two):
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = start(
         clock,
         jwks_file=write('file.jwks', jwks(one)),
@@ -833,7 +833,7 @@ def check_file(one, two):
 
 def check_url(one, two):
     state = {'response': (200, jwks(one))}
-    clock, is_up = Clock(), threading.Event()
+    clock, is_up = claviger.Clock(moves_boottime=True), threading.Event()
     is_up.set()
 
     def respond(handler, body):
@@ -979,7 +979,7 @@ def check_url(one, two):
 
 def check_hanging_url(one, two):
     """The issuer responds when the test puts a JWKS into the queue."""
-    responses, clock = queue.Queue(), Clock()
+    responses, clock = queue.Queue(), claviger.Clock(moves_boottime=True)
     service = Service(lambda handler, body: (200, responses.get()))
     module = start(
         clock,
@@ -1078,7 +1078,7 @@ def check_proxy(one):
 
 def check_stopped_url(one):
     service = Service(lambda handler, body: (200, jwks(one)))
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     module = start(
         clock,
         jwks_url=service.url,
@@ -1111,7 +1111,7 @@ def check_stopped_url(one):
 def check_removal_at_url(one, two):
     state = [jwks(one, two)]
     service = Service(lambda handler, body: (200, state[0]))
-    clock = Clock()
+    clock = claviger.Clock(moves_boottime=True)
     usual = start(clock, jwks_url=service.url, ca_file=path('ca.pem'))
     check(
         usual,

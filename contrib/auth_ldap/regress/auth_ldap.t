@@ -9,9 +9,9 @@ import threading
 import time
 
 import claviger
+from claviger import path, write
 from claviger.auth.modulehost import LONG, Module, try_module
 from claviger.auth.webservice import make_certificate
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 USERS = {'basedn': 'ou=people,dc=test'}

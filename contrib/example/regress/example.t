@@ -3,8 +3,8 @@
 """example: who is a guest, and files without a password."""
 
 import claviger
+from claviger import path, write
 from claviger.auth.modulehost import Module
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 

@@ -6,8 +6,8 @@ import os
 import shutil
 
 import claviger
+from claviger import path, write
 from claviger.auth.modulehost import Module
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 DICTIONARY = path('leaked')

@@ -72,7 +72,7 @@ def run_inside():
             '-ec',
             prepare,
             'sh',
-            os.path.abspath(sys.argv[0]),
+            *sys.orig_argv,
             'inside',
         ]
     ).returncode

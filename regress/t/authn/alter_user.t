@@ -12,20 +12,17 @@ import random
 import subprocess
 
 import claviger
+from claviger import Cluster, audit_events, write
 from claviger.auth import access, certs
 from claviger.auth.access import (
     BAD_LOGIN,
     BAD_TOKEN,
-    audit_events,
     outcome,
     reads,
     told,
     writes,
 )
 from claviger.client import console
-from claviger.client.rpc import call
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 JWT = '--auth-token=jwt,sign-method=HS256,ttl=100h,priv-key=' + write(
@@ -48,7 +45,7 @@ Login = collections.namedtuple('Login', 'password token watch')
 
 
 def start(size, *args):
-    cluster = Cluster(size, ARGS + list(args), kind=access.Member)
+    cluster = Cluster(size, ARGS + list(args), console=True)
     for member in cluster:
         member.set_clock(0)
     cluster.start().enable_auth()
@@ -66,7 +63,7 @@ def logins(member, user, *passwords):
 
 
 def program(name):
-    return os.path.join(claviger.BINDIR, name)
+    return claviger.program(name)
 
 
 class Model:
@@ -135,7 +132,9 @@ def test_model(name, cluster):
                 login.password for login in live
             ].count(password) < 1 + (password == model.old):
                 token = member.login(user, password)
-                live.append(Login(password, token, member.watch(token)))
+                live.append(
+                    Login(password, token, access.open_watch(member, token))
+                )
         got['writes'] = [
             writes([member], login.token, 'other')[0]
             for login in live + dead[-3:]
@@ -279,7 +278,7 @@ def test_audit(name, cluster, path):
 
 def test_other_credentials(member):
     # only an address
-    authority, tls = certs.Authority(), claviger.Server(tls=True)
+    authority, tls = certs.Authority(), claviger.Server(scheme='https')
     os.chmod(authority.issue('server')[1], 0o600)
     tokens = write('tokens', fingerprint('of-a-module') + ':bot\n')
     rules = write(
@@ -305,7 +304,7 @@ def test_other_credentials(member):
     def attempts():
         clients = client, claviger.Client(member, token='of-a-module')
         return logins(member, 'eve', 'any') + [
-            outcome(lambda: call(each, 'KV/Put', key=b'k')) for each in clients
+            outcome(lambda: each.put(b'k')) for each in clients
         ]
 
     TAP.equal(
@@ -356,10 +355,7 @@ def test_other_credentials(member):
         'CLAVIGER_USER=ann',
         'CLAVIGER_PASSWORD=secret word',
         program('clavsql'),
-        '-h',
-        member.dir,
-        '-p',
-        '5432',
+        *member.socket_options(),
         '-c',
         r'\du',
     )[1]
@@ -426,7 +422,7 @@ def test_backup_and_lockout(member):
         'own.* has NOLOGIN',
         'clav_dump --for-etcd warns about a user with NOLOGIN',
     )
-    restored = Cluster(1, ARGS + ['--argon2-memory=128'], kind=access.Member)
+    restored = Cluster(1, ARGS + ['--argon2-memory=128'], console=True)
     member = restored[0].restore(path)
     member.start()
     TAP.equal(
@@ -489,7 +485,7 @@ def main():
     test_sessions(cluster)
     cluster.stop()
     for name, args in ('simple', []), ('JWT', [JWT]):
-        path = os.path.join(claviger._tmp, name, 'events')
+        path = os.path.join(claviger.TMP, name, 'events')
         os.mkdir(os.path.dirname(path))
         cluster = start(
             1,

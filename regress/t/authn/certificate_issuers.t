@@ -6,13 +6,13 @@ import os
 import pathlib
 
 import claviger
+from claviger import audit_events
 from claviger.auth import certs
-from claviger.auth.access import audit_events, outcome
+from claviger.auth.access import outcome
 from claviger.client import web
-from claviger.client.rpc import auth
 
 TAP = claviger.Tap()
-DIR = pathlib.Path(claviger._tmp)
+DIR = pathlib.Path(claviger.TMP)
 AUDIT = DIR / 'audit' / 'events'
 NUMBERS = itertools.count()
 
@@ -99,7 +99,7 @@ def start():
     trust(COMPANY, VAULT, PARTNER)
     AUDIT.parent.mkdir()
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file=' + own[0],
             '--key-file=' + own[1],
@@ -154,8 +154,8 @@ def test_listeners(server):
     TAP.equal(
         [
             outcome(
-                lambda: auth(
-                    claviger.Client(server, COMPANY[0], *files), 'UserList'
+                lambda: claviger.Client(server, COMPANY[0], *files).call(
+                    'Auth/UserList'
                 )
             )
             for files in (ROOT, VAULT_ROOT)
@@ -235,13 +235,8 @@ def test_tools(server):
     claviger.reload(
         server, hba=FOR_VAULT + 'hostssl all all cert issuer=CN=Company\n'
     )
-    output = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_ctl'),
-        'hba-check',
-        '-D',
-        server.data,
-        'svc_web',
-        '10.0.0.1',
+    output = claviger.tool(
+        'clav_ctl', 'hba-check', '-D', server.data, 'svc_web', '10.0.0.1'
     )[1]
     TAP.like(
         output,
@@ -312,7 +307,7 @@ def test_reload(server):
     server.stop()
     before = os.path.getsize(server.log)
     TAP.like(
-        claviger.log_since(server.start(), before),
+        server.start().log_since(before),
         'is not in trusted_ca_file',
         'the server starts with a warning about an unknown issuer',
     )

@@ -21,13 +21,10 @@ import unittest.mock
 import grpc
 
 import claviger
-from claviger import wait_until
+from claviger import Stream, wait_until
 from claviger.auth import access, certs
-from claviger.auth.access import audit_events, outcome
+from claviger.auth.access import outcome
 from claviger.client import console
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 DAY = 86400
@@ -37,7 +34,7 @@ NUMBERS = itertools.count(0x1000)
 def make(subject, issuer=None, **more):
     number = next(NUMBERS)
     return certs.make(
-        os.path.join(claviger._tmp, str(number)),
+        claviger.path(str(number)),
         subject,
         issuer,
         **{'serial': number, **more},
@@ -73,79 +70,83 @@ def named(files):
     )
 
 
-class Member(access.Member):
-    """Has each kind of listener with TLS, beside the plain ones for the test
-    itself."""
+def new_cluster(size):
+    cluster = claviger.Cluster(
+        size, console=True, audit='sync=off', clock=0, points=[claviger.HOLD]
+    )
+    for member in cluster:
+        add_tls_listeners(member)
+    return cluster
 
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.ports = {
-            name: claviger.free_port()
-            for name in ('client', 'console', 'web', 'metrics')
-        }
-        self.audit = os.path.join(self.dir, 'audit', 'events')
-        os.mkdir(os.path.dirname(self.audit))
-        self.args[-1] += ',postgresql://127.0.0.1:%(console)d' % self.ports
-        self.args += [
-            '--listen-client-urls=%s,https://127.0.0.1:%d'
-            % (self.url, self.ports['client']),
-            '--listen-web=https://127.0.0.1:%(web)d' % self.ports,
-            '--listen-metrics-urls=https://127.0.0.1:%(metrics)d' % self.ports,
-            '--cert-file=' + SERVER[0],
-            '--key-file=' + SERVER[1],
-            '--trusted-ca-file=' + CA[0],
-            '--client-cert-auth',
-            '--modules=audit_log file=%s sync=off' % self.audit,
-        ]
-        self.set_clock(0)
 
-    def grpc(self, files, token=None):
-        port = self.ports['client']
-        return claviger.Client(
-            types.SimpleNamespace(port=port, endpoint='127.0.0.1:%d' % port),
-            CA[0],
-            *files,
-            token=token,
+def add_tls_listeners(member):
+    """One of each kind, beside the plain ones for the test itself."""
+    member.ports = {
+        name: claviger.free_port() for name in ('client', 'web', 'metrics')
+    } | {'console': member.console_port}
+    member.args += [
+        '--listen-client-urls=%s,https://127.0.0.1:%d'
+        % (member.url, member.ports['client']),
+        '--listen-web=https://127.0.0.1:%(web)d' % member.ports,
+        '--listen-metrics-urls=https://127.0.0.1:%(metrics)d' % member.ports,
+        '--cert-file=' + SERVER[0],
+        '--key-file=' + SERVER[1],
+        '--trusted-ca-file=' + CA[0],
+        '--client-cert-auth',
+    ]
+    return member
+
+
+def grpc_client(member, files, token=None):
+    port = member.ports['client']
+    return claviger.Client(
+        types.SimpleNamespace(port=port, endpoint='127.0.0.1:%d' % port),
+        CA[0],
+        *files,
+        token=token,
+    )
+
+
+def tls_socket(member, listener, files, session=None):
+    plain = socket.create_connection(
+        ('127.0.0.1', member.ports[listener]), 60 * claviger.SLOW
+    )
+    if listener == 'console':
+        plain.sendall(struct.pack('!II', 8, 80877103))
+        plain.recv(1)
+    return context(files).wrap_socket(
+        plain, server_hostname='localhost', session=session
+    )
+
+
+def sql_session(member, files, user='alice'):
+    with unittest.mock.patch.object(
+        console, 'connect', lambda *_: tls_socket(member, 'console', files)
+    ):
+        return console.Client(member, user)
+
+
+def open_way(member, way, files):
+    """Connect, and return a function that makes a request on this connection."""
+    if way in ('grpc', 'token'):
+        client = grpc_client(
+            member,
+            files,
+            member.login('alice', 'alice') if way == 'token' else None,
         )
+        return lambda: client.range(b'k')
+    if way == 'console':
+        return functools.partial(sql_session(member, files).ask, 'SELECT 1')
+    connection = http.client.HTTPConnection('localhost', member.ports[way])
+    connection.sock = tls_socket(member, way, files)
+    return (
+        lambda: connection.request('GET', '/' if way == 'web' else '/version')
+        or connection.getresponse().read()
+    )
 
-    def tls(self, listener, files, session=None):
-        plain = socket.create_connection(
-            ('127.0.0.1', self.ports[listener]), 60 * claviger.SLOW
-        )
-        if listener == 'console':
-            plain.sendall(struct.pack('!II', 8, 80877103))
-            plain.recv(1)
-        return context(files).wrap_socket(
-            plain, server_hostname='localhost', session=session
-        )
 
-    def sql(self, files, user='alice'):
-        with unittest.mock.patch(
-            'console.connect', lambda *_: self.tls('console', files)
-        ):
-            return console.Client(self, user)
-
-    def open(self, way, files):
-        """Connect, and return a function that makes a request on this
-        connection."""
-        if way in ('grpc', 'token'):
-            client = self.grpc(
-                files, self.login('alice', 'alice') if way == 'token' else None
-            )
-            return lambda: call(client, 'KV/Range', key=b'k')
-        if way == 'console':
-            return functools.partial(self.sql(files).ask, 'SELECT 1')
-        connection = http.client.HTTPConnection('localhost', self.ports[way])
-        connection.sock = self.tls(way, files)
-        return (
-            lambda: connection.request(
-                'GET', '/' if way == 'web' else '/version'
-            )
-            or connection.getresponse().read()
-        )
-
-    def admits(self, files, way='client'):
-        return works(lambda: self.open(way, files)())
+def admits(member, files, way='client'):
+    return works(lambda: open_way(member, way, files)())
 
 
 WAYS = 'grpc', 'token', 'client', 'console', 'web', 'metrics'
@@ -192,17 +193,20 @@ def run(statement):
 def check_withdrawal(name, files, withdraw):
     places = list(zip(itertools.cycle(C), WAYS))
     lost, kept = (
-        {way: member.open(way, who) for member, way in places}
+        {way: open_way(member, way, who) for member, way in places}
         for who in (files, BYSTANDER)
     )
     TAP.is_empty(
         [way for way in WAYS if not (works(lost[way]) and works(kept[way]))],
         name + ': the certificate initially works on every kind of listener',
     )
-    silent = C[0].open('client', files)
+    silent = open_way(C[0], 'client', files)
     token = C[0].login('alice', 'alice')
-    watches = [watch(C[1].grpc(files)), watch(C[2].grpc(files, token))]
-    other = watch(C[2].grpc(BYSTANDER, token))
+    watches = [
+        watch(grpc_client(C[1], files)),
+        watch(grpc_client(C[2], files, token)),
+    ]
+    other = watch(grpc_client(C[2], BYSTANDER, token))
     withdraw()
     C[0].put('k', 'later')
     TAP.is_empty(
@@ -214,7 +218,7 @@ def check_withdrawal(name, files, withdraw):
         name + ': requests on open connections are refused',
     )
     TAP.is_empty(
-        [way for member, way in places if member.admits(files, way)],
+        [way for member, way in places if admits(member, files, way)],
         name + ': new connections are refused',
     )
     TAP.ok(
@@ -245,14 +249,14 @@ def test_expiry():
     files = make('/CN=alice', CA, days=1)
     C[0].set_clock(2 * DAY)
     TAP.ok(
-        C[0].admits(files),
+        admits(C[0], files),
         'the only member whose clock is ahead accepts a certificate that is still valid',
     )
     C[0].set_clock(0)
     access.set_clocks(C[1:], 2 * DAY)
-    C[0].wait_clock(2 * DAY)
+    access.wait_clock(C[0], 2 * DAY)
     TAP.ok(
-        not C[0].admits(files),
+        not admits(C[0], files),
         'the only member whose clock is behind rejects an expired certificate',
     )
     set_clocks(0)
@@ -277,17 +281,17 @@ def test_revocation():
         )
         run('REINSTATE ' + named(revoked))
         TAP.ok(
-            all(member.admits(files) for member in C),
+            all(admits(member, files) for member in C),
             name + ': REINSTATE CERTIFICATE restores access at every member',
         )
-    first = C[0].tls('client', leaf)
+    first = tls_socket(C[0], 'client', leaf)
     first.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
     first.recv(1)
     TAP.ok(
-        not C[0].tls('client', leaf, first.session).session_reused,
+        not tls_socket(C[0], 'client', leaf, first.session).session_reused,
         'the server does not resume TLS sessions',
     )
-    idle = watch(C[1].grpc(leaf))
+    idle = watch(grpc_client(C[1], leaf))
     run('REVOKE ' + named(leaf))
     TAP.ok(
         ends_without_data(idle), 'REVOKE CERTIFICATE closes an idle connection'
@@ -313,12 +317,14 @@ def test_writes_in_flight():
         'new rules',
         lambda: reload('host all all password\n'),
     ):
-        client = member.grpc(make('/CN=alice', CA, days=1))
+        client = grpc_client(member, make('/CN=alice', CA, days=1))
         stream = watch(client)
-        with concurrent.futures.ThreadPoolExecutor() as pool, member.lagging():
+        with (
+            concurrent.futures.ThreadPoolExecutor() as pool,
+            access.lagging(member),
+        ):
             result = pool.submit(
-                outcome,
-                lambda: call(client, 'KV/Put', key=b'k', value=name.encode()),
+                outcome, lambda: client.put(b'k', name.encode())
             )
             assert wait_until(
                 lambda: C.others(member)[0].get('k') == name.encode()
@@ -338,19 +344,16 @@ def test_writes_in_flight():
 
 def test_lagging_member():
     member, files = C.followers()[0], make('/CN=alice', CA)
-    writer, reader = member.grpc(files), member.grpc(
-        files, member.login('alice', 'alice')
+    writer, reader = grpc_client(member, files), grpc_client(
+        member, files, member.login('alice', 'alice')
     )
     watches = [watch(writer), watch(reader)]
     session = C.leader().console()
-    with member.lagging() as ask:
+    with access.lagging(member) as ask:
         session.ask('REVOKE ' + named(files))
         session.ask("PUT 'k' 'secret'")
         errors = ask(
-            {
-                'put': lambda: call(writer, 'KV/Put', key=b'k'),
-                'get': lambda: call(reader, 'KV/Range', key=b'k'),
-            }
+            {'put': lambda: writer.put(b'k'), 'get': lambda: reader.range(b'k')}
         )
     TAP.ok(
         all(errors.values())
@@ -392,16 +395,7 @@ def test_spellings():
             )
         ]
         assert (
-            ctl(
-                'revoke',
-                '--force',
-                files[0],
-                '--',
-                '-h',
-                C[0].dir,
-                '-p',
-                '5432',
-            )[0]
+            ctl('revoke', '--force', files[0], '--', *C[0].socket_options())[0]
             == 0
         )
         TAP.is_empty(
@@ -424,23 +418,21 @@ def test_spellings():
     )
     run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne') + ' FORCE')
     TAP.ok(
-        C[0].admits(BYSTANDER),
+        admits(C[0], BYSTANDER),
         'a revocation applies only if both serial number and issuer match',
     )
     ca = make('/CN=other CA', is_ca=True)[0]
     TAP.equal(
         [
-            ctl('revoke', *force, ca, '--', '-h', C[0].dir, '-p', '5432')[0]
+            ctl('revoke', *force, ca, '--', *C[0].socket_options())[0]
             for force in ([], ['--force'])
         ],
         [1, 0],
         'clav_ctl revoke requires --force for a CA certificate',
     )
-    os.makedirs(os.path.join(claviger._tmp, 'prepared', 'admin'))
+    os.makedirs(os.path.join(claviger.TMP, 'prepared', 'admin'))
     TAP.like(
-        ctl('revoke', '-D', os.path.join(claviger._tmp, 'prepared'), files[0])[
-            1
-        ],
+        ctl('revoke', '-D', claviger.path('prepared'), files[0])[1],
         "member's data directory",
         "clav_ctl revoke gives a hint if -D names a cluster's directory",
     )
@@ -482,7 +474,7 @@ def test_unknown_issuer():
             'REVOKE CERTIFICATE without FORCE refuses an issuer that is '
             + name,
         )
-    status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
+    status, output = ctl('revoke', files[0], '--', *C[0].socket_options())
     TAP.ok(
         status == 1 and '--force' in output,
         'clav_ctl revoke asks for --force if the server does not know the issuer',
@@ -495,18 +487,9 @@ def test_unknown_issuer():
     )
     TAP.equal(
         (
-            C[0].admits(files),
-            ctl(
-                'revoke',
-                '--force',
-                files[0],
-                '--',
-                '-h',
-                C[0].dir,
-                '-p',
-                '5432',
-            )[0],
-            C[0].admits(files),
+            admits(C[0], files),
+            ctl('revoke', '--force', files[0], '--', *C[0].socket_options())[0],
+            admits(C[0], files),
         ),
         (True, 0, False),
         'clav_ctl revoke --force revokes a certificate from an intermediate CA',
@@ -518,7 +501,7 @@ def test_unknown_issuer():
         'an earlier revocation does not confirm its issuer',
     )
     TAP.like(
-        ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')[1],
+        ctl('revoke', files[0], '--', *C[0].socket_options())[1],
         'already listed',
         'the refusal of a repeated revocation says that the certificate is already listed',
     )
@@ -538,8 +521,8 @@ def test_unknown_issuer():
     )
     TAP.equal(
         (
-            ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')[0],
-            C[0].admits(files),
+            ctl('revoke', files[0], '--', *C[0].socket_options())[0],
+            admits(C[0], files),
         ),
         (0, False),
         'clav_ctl revoke needs no --force for a trusted CA with a long and unusual name',
@@ -548,11 +531,11 @@ def test_unknown_issuer():
 
 def ctl(*arguments):
     done = subprocess.run(
-        [os.path.join(claviger.BINDIR, 'clav_ctl'), *arguments],
+        [claviger.program('clav_ctl'), *arguments],
         capture_output=True,
         text=True,
-        input=cluster.ROOT_PASSWORD,
-        env=dict(os.environ, CLAVIGER_PASSWORD=cluster.ROOT_PASSWORD),
+        input=claviger.ROOT_PASSWORD,
+        env=dict(os.environ, CLAVIGER_PASSWORD=claviger.ROOT_PASSWORD),
     )
     return done.returncode, done.stderr
 
@@ -563,14 +546,12 @@ def test_audit():
         make('/CN=nobody', CA),
         make('/CN=alice', CA),
     )
-    client = member.grpc(nobody)
-    call(client, 'Auth/Authenticate', name='alice', password='alice')
-    outcome(lambda: call(client, 'KV/Put', key=b'k'))
+    client = grpc_client(member, nobody)
+    client.call('Auth/Authenticate', name='alice', password='alice')
+    outcome(lambda: client.put(b'k'))
     for rpc in 'KV/Put', 'Auth/Authenticate':
         TAP.ok(
-            audit_events(
-                member.audit, rpc=rpc, certificate_serial=serial(nobody)
-            ),
+            member.audit_events(rpc=rpc, certificate_serial=serial(nobody)),
             "the audit event of %s contains the certificate's serial number"
             % rpc,
         )
@@ -587,7 +568,7 @@ def test_audit():
         (make('/CN=alice'), 'is from an unknown CA'),
     ):
         for _ in range(4):
-            member.admits(files)
+            admits(member, files)
         TAP.equal(
             wait_until(lambda: denials(files)),
             [['', 'CN=alice', 'certificate ' + reason]],
@@ -595,8 +576,7 @@ def test_audit():
             + reason,
         )
         TAP.ok(
-            audit_events(
-                member.audit,
+            member.audit_events(
                 user=None,
                 unproved_serial=serial(files),
                 error='certificate ' + reason,
@@ -606,7 +586,7 @@ def test_audit():
     set_clocks(0)
     client.close()
     for _ in range(11):
-        member.admits(make('/CN=flood'))
+        admits(member, make('/CN=flood'))
     TAP.equal(
         denials(nobody),
         [['nobody', None, 'etcdserver: permission denied']],
@@ -621,7 +601,7 @@ def test_subject_of_ca():
         extensions=['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'],
     )
     TAP.ok(
-        not C[0].admits(files)
+        not admits(C[0], files)
         and wait_until(lambda: 'same subject as its CA' in C[0].log_text()),
         "a certificate with its CA's subject is rejected, and the log says why",
     )
@@ -639,7 +619,7 @@ def test_subject_of_ca():
 
 def test_durability():
     files = make('/CN=root', CA)
-    session = C[0].sql(files, 'root')
+    session = sql_session(C[0], files, 'root')
     for own in files, CA:
         TAP.like(
             str(outcome(lambda: session.ask('REVOKE ' + named(own)))),
@@ -671,8 +651,8 @@ def test_durability():
         TAP.equal(
             (
                 member.ask('SELECT * FROM revoked_certificates'),
-                member.admits(files),
-                member.admits(BYSTANDER),
+                admits(member, files),
+                admits(member, BYSTANDER),
             ),
             (listed, False, True),
             'revocations survive ' + name,
@@ -680,18 +660,18 @@ def test_durability():
 
     C[1].restart()
     check(C[1], 'a restart')
-    joined = C.add(learner=True)
+    joined = add_tls_listeners(C.add(learner=True))
     joined.start()
     C.promote(joined)
     check(joined, 'InstallSnapshot')
-    saved = C[0].save(C[0].login('root', cluster.ROOT_PASSWORD))
+    saved = C[0].save(C[0].login('root', claviger.ROOT_PASSWORD))
     C.kill9()
     TAP.like(
-        claviger.run(os.path.join(claviger.BINDIR, 'clav_dump'), saved)[1],
+        claviger.tool('clav_dump', saved)[1],
         '"serial":"%s"' % serial(files),
         'clav_dump shows the revoked certificates in a snapshot',
     )
-    restored = cluster.Cluster(1, kind=Member)[0]
+    restored = new_cluster(1)[0]
     restored.restore(saved)
     ctl('rescue', '-D', restored.data)
     restored.start()
@@ -700,22 +680,22 @@ def test_durability():
     restored.ask('REINSTATE ' + named(files))
     restored.restart()
     TAP.ok(
-        restored.admits(files),
+        admits(restored, files),
         'a certificate that root reinstates after a rescue stays valid across a restart',
     )
     restored.call(
-        'Auth/AuthDisable', token=restored.login('root', cluster.ROOT_PASSWORD)
+        'Auth/AuthDisable', token=restored.login('root', claviger.ROOT_PASSWORD)
     )
-    stream = watch(restored.grpc(files))
+    stream = watch(grpc_client(restored, files))
     restored.ask("REVOKE %s; PUT 'k' 'later'" % named(files))
     TAP.ok(
-        ends_without_data(stream) and not restored.admits(files),
+        ends_without_data(stream) and not admits(restored, files),
         'a revoked certificate is rejected even while authentication is off',
     )
     restored.kill9()
 
 
-C = cluster.Cluster(3, kind=Member)
+C = new_cluster(3)
 C.start()
 C.enable_auth()
 C[0].add_user('alice')

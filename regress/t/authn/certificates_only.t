@@ -7,14 +7,12 @@ import subprocess
 import grpc
 
 import claviger
-from claviger import error_of
+from claviger import authpb, error_of
 from claviger.auth import certs
-from claviger.client.rpc import auth, get
-from claviger.faults.injection import A, E
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
-DIR = claviger._tmp
+DIR = claviger.TMP
 
 
 def at(name):
@@ -52,7 +50,7 @@ def main():
     make_files()
     http = 'https://127.0.0.1:%d' % claviger.free_port()
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             at('server.crt'),
@@ -75,15 +73,17 @@ def main():
         )
         for name in ('root', 'alice')
     )
-    auth(
-        root, 'UserAdd', name='root', options=A.UserAddOptions(no_password=True)
+    root.call(
+        'Auth/UserAdd',
+        name='root',
+        options=authpb.UserAddOptions(no_password=True),
     )
-    auth(root, 'UserAdd', name='bob', password='bob')
-    auth(root, 'UserGrantRole', user='root', role='root')
-    auth(root, 'AuthEnable')
+    root.call('Auth/UserAdd', name='bob', password='bob')
+    root.call('Auth/UserGrantRole', user='root', role='root')
+    root.call('Auth/AuthEnable')
     TAP.equal(
         error_of(
-            lambda: auth(root, 'Authenticate', name='bob', password='bob')
+            lambda: root.call('Auth/Authenticate', name='bob', password='bob')
         ),
         (
             S.INVALID_ARGUMENT,
@@ -92,18 +92,10 @@ def main():
         'Authenticate fails when auth_token is empty',
     )
 
-    lease = root.call(
-        'etcdserverpb.Lease/LeaseGrant',
-        E.LeaseGrantRequest(TTL=1),
-        E.LeaseGrantResponse,
-    ).ID
-    root.call(
-        'etcdserverpb.KV/Put',
-        E.PutRequest(key=b'leased', lease=lease),
-        E.PutResponse,
-    )
+    lease = root.call('Lease/LeaseGrant', TTL=1).ID
+    root.put(b'leased', lease=lease)
     TAP.ok(
-        claviger.wait_until(lambda: not get(root, b'leased').kvs),
+        claviger.wait_until(lambda: not root.range(b'leased').kvs),
         'leases expire when auth_token is empty',
     )
 
@@ -117,7 +109,7 @@ def main():
         'the HTTP listener rejects a revoked certificate',
     )
     TAP.equal(
-        error_of(lambda: get(alice, b'a'))[0],
+        error_of(lambda: alice.range(b'a'))[0],
         S.UNAVAILABLE,
         'the gRPC listener rejects a revoked certificate',
     )

@@ -8,18 +8,17 @@ import time
 import urllib.request
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, authpb
+from claviger.auth import access
 from claviger.auth.access import (
     BAD_LOGIN,
     BAD_TOKEN,
-    Member,
     fingerprint,
     outcome,
     reads,
     set_clocks,
 )
-from claviger.client.rpc import protos
 from claviger.server.catchup import forget_log
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 VALID, VOID = [None] * 3, [BAD_TOKEN] * 3
@@ -71,12 +70,10 @@ def check_snapshot(cluster):
         reads(cluster, revoked), VALID, 'a token is valid at every member'
     )
     away.stop()
-    leader.revoke(revoked)
+    access.revoke_token(leader, revoked)
     leader.call('Auth/RoleAdd', name='r')
     leader.call(
-        'Auth/RoleGrantPermission',
-        name='r',
-        perm=protos['authpb'].Permission(key=b'k'),
+        'Auth/RoleGrantPermission', name='r', perm=authpb.Permission(key=b'k')
     )
     token, granted = log_in(leader), leader.login('eve', 'good')
     TAP.ok(
@@ -133,12 +130,7 @@ def check_rescue(cluster):
     member = cluster.followers()[0]
     member.stop()
     subprocess.run(
-        [
-            os.path.join(claviger.BINDIR, 'clav_ctl'),
-            'rescue',
-            '-D',
-            member.data,
-        ],
+        [claviger.program('clav_ctl'), 'rescue', '-D', member.data],
         input=b'rescued\n',
         check=True,
         capture_output=True,
@@ -161,7 +153,7 @@ def check_rescue(cluster):
 
 
 def check_simple():
-    rules = os.path.join(claviger._tmp, 'rules')
+    rules = claviger.path('rules')
     with open(rules, 'w') as file:
         file.write(
             'local all password\nhost root all password\nhost all all naughty\n'
@@ -173,7 +165,8 @@ def check_simple():
             '--strict-reconfig-check=false',
             '--hba-file=' + rules,
         ],
-        kind=Member,
+        console=True,
+        points=[claviger.HOLD],
     )
     cluster[2].args += ['--auth-token-ttl=%d' % TTL]
     for member, seconds in zip(cluster, (0, -86400, 86400)):
@@ -202,7 +195,7 @@ def check_simple():
 
 
 def check_jwt():
-    cluster = Cluster(2, kind=Member)
+    cluster = Cluster(2, console=True, points=[claviger.HOLD])
     key = os.path.join(cluster[0].dir, 'key')
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
         file.write('k' * 32)
@@ -216,7 +209,7 @@ def check_jwt():
     cluster.start().enable_auth()
     leader, slow = cluster.leader(), cluster.followers()[0]
     old = leader.add_user('alice')
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/UserChangePassword', name='alice', password='new')
         new = leader.login('alice', 'new')
         TAP.equal(
@@ -236,11 +229,8 @@ def check_jwt():
             log_in(member)
             member.put('k', '')
         cluster.wait_applied()
-        status, log = claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_logdump'),
-            leader.data,
-            '--kind',
-            'user-rehash',
+        status, log = claviger.tool(
+            'clav_logdump', leader.data, '--kind', 'user-rehash'
         )
         assert status == 0, log
         return log.count('user-rehash')

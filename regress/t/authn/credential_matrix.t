@@ -21,8 +21,8 @@ import sys
 import time
 
 import claviger
+from claviger import HOLD
 from claviger.auth import credentials
-from claviger.auth.access import HOLD
 from claviger.auth.credentials import (
     ANY_USER,
     CERTIFICATE,
@@ -40,7 +40,8 @@ from claviger.auth.credentials import (
     Credential,
 )
 from claviger.client import console
-from claviger.client.rawgrpc import CLOSED, RPCS, Call, Connection, Failed
+from claviger.client.rawgrpc import CLOSED, Call, Connection, Failed
+from claviger.client.rpc import RPCS
 
 TAP = claviger.Tap()
 IS_FULL = bool(os.environ.get('MATRIX_FULL'))
@@ -588,7 +589,7 @@ def test_site(*arguments):
         [
             line
             for member in site.cluster
-            for line in claviger.log_since(member, 0).splitlines()
+            for line in member.log_since(0).splitlines()
             if re.search('ERROR|FATAL|PANIC|signal (?!9)', line)
         ],
         site.name + ': no member has logged an error',

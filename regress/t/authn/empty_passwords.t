@@ -4,10 +4,9 @@ log in."""
 import hashlib
 
 import claviger
+from claviger import write
 from claviger.auth import logins
 from claviger.client import console
-from claviger.client.rpc import call
-from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 # Hashes of the empty password.  etcd stores the first kind, and release 1.1.0
@@ -46,28 +45,28 @@ def works(user, password):
 
 
 def test_user_add():
-    call(API, 'Auth/UserAdd', name='empty', password='')
+    API.call('Auth/UserAdd', name='empty', password='')
     ROOT.ask('GRANT clav_console TO empty')
     check_refused('empty', 'a user who was added with it')
     TAP.ok(
         claviger.error_of(
-            lambda: call(API, 'Auth/UserAdd', name='zero', password='\0x')
+            lambda: API.call('Auth/UserAdd', name='zero', password='\0x')
         ),
         'UserAdd rejects a password with a zero byte',
     )
-    call(API, 'Auth/UserChangePassword', name='empty', password='later')
+    API.call('Auth/UserChangePassword', name='empty', password='later')
     TAP.ok(
         works('empty', 'later'),
         'a user who was added with an empty password can be given one later',
     )
-    call(API, 'Auth/UserChangePassword', name='empty', password='')
+    API.call('Auth/UserChangePassword', name='empty', password='')
     check_refused('empty', 'a user whose password was changed to the empty one')
 
 
 def test_stored_hashes():
     for user, hashed in HASHES.items():
         ROOT.ask("CREATE USER %s PASSWORD 'x' IN ROLE clav_console" % user)
-        call(API, 'Auth/UserChangePassword', name=user, hashedPassword=hashed)
+        API.call('Auth/UserChangePassword', name=user, hashedPassword=hashed)
         check_refused(user, 'a stored %s hash of the empty password' % user)
         ROOT.ask("ALTER USER %s PASSWORD 'new' RETAIN CURRENT PASSWORD" % user)
         check_refused(user, 'a retained %s hash of the empty password' % user)
@@ -101,18 +100,19 @@ def test_modules():
         'tokens',
         '%s:holder:clav_console\n' % hashlib.sha256(TOKEN.encode()).hexdigest(),
     )
-    SERVER.set_rules(
+    logins.set_rules(
+        SERVER,
         'host all,+clav_console all auth_file file=%s tokens=%s\n'
-        % (users, tokens)
+        % (users, tokens),
     )
     check_refused('filed', 'a user whose empty password a module would accept')
     TAP.ok(works(TOKEN, ''), 'a token as the user name needs no password')
 
 
-SERVER = logins.Server()
+SERVER = logins.start_server()
 ROOT = console.Client(SERVER)
 API = claviger.Client(SERVER)
-API.token = call(API, 'Auth/Authenticate', name='root', password='root').token
+API.token = API.call('Auth/Authenticate', name='root', password='root').token
 test_user_add()
 test_stored_hashes()
 test_statements()

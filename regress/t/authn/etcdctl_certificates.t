@@ -25,7 +25,7 @@ FILES.update(
 )
 CA.revoke('revoked')
 SERVER = claviger.Server(
-    tls=True,
+    scheme='https',
     args=[
         '--cert-file',
         CA.file('server.crt'),
@@ -64,7 +64,7 @@ def expect_refused_handshake(name, reason):
     )
     for _ in range(10):
         status, output = etcdctl(name, *SHORT, 'get', 'hello')
-        if status == 0 or re.search(pattern, claviger.log_since(SERVER, 0)):
+        if status == 0 or re.search(pattern, SERVER.log_since(0)):
             break
     TAP.ok(
         status != 0,
@@ -76,7 +76,7 @@ def expect_refused_handshake(name, reason):
         'a client whose handshake is rejected receives no data',
     )
     TAP.like(
-        lambda: claviger.log_since(SERVER, 0),
+        lambda: SERVER.log_since(0),
         pattern,
         'the log gives the reason for a failed handshake: ' + reason,
     )

@@ -71,7 +71,7 @@ for arguments, status, output in TRANSCRIPT:
         'the output and exit status are as with etcd: etcdctl ' + arguments,
     )
 
-log = claviger.log_since(server, 0)
+log = server.log_since(0)
 TAP.unlike(log, 'argon2', 'the log contains no password hash')
 TAP.unlike(log, 'alice:|wrong', 'the log contains no password')
 TAP.equal(server.stop(), 0, 'the server stops cleanly')

@@ -8,7 +8,7 @@ import threading
 import claviger
 
 TAP = claviger.Tap()
-KEY, CERT = (os.path.join(claviger._tmp, name) for name in ('key', 'cert'))
+KEY, CERT = (claviger.path(name) for name in ('key', 'cert'))
 
 
 def fifo_of(path):
@@ -39,10 +39,10 @@ def fifo_of(path):
 def check(name, args, message):
     server = claviger.Server(args=args).launch()
     claviger.wait_until(
-        lambda: message in claviger.log_since(server, 0)
+        lambda: message in server.log_since(0)
         or server.process.poll() is not None
     )
-    log = claviger.log_since(server, 0)
+    log = server.log_since(0)
     TAP.ok(message in log, name + ' is read from a FIFO', log)
     server.kill9()
 

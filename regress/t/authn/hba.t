@@ -10,11 +10,8 @@ import urllib.error
 import urllib.request
 
 import claviger
-from claviger import text_of
-from claviger.client.rpc import auth, get, put, token_of
-from claviger.client.watch import Stream
+from claviger import Stream, text_of, token_of, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 # removed from the environment, because clav_ctl would warn that it is not a
@@ -26,7 +23,7 @@ NO_USER = 'etcdserver: user name is empty'
 # the point ignores the error, and only reports that a backend has passed
 SENT = ('mailbox-sent', 'error:1')
 FIRST_HASH = ('hash-taken', 'stop')
-POINTS = injection.Points([SENT, FIRST_HASH])
+POINTS = claviger.Points([SENT, FIRST_HASH])
 
 
 def set_rules(server, text, maps=None):
@@ -57,7 +54,7 @@ def test_passwords_and_tokens(server):
         'a watch is terminated when no rule matches its user any more',
     )
     TAP.equal(
-        text_of(lambda: put(client, b'a', b'x')),
+        text_of(lambda: client.put(b'a', b'x')),
         INVALID,
         'an existing token is rejected when no rule matches its user',
     )
@@ -89,7 +86,7 @@ def test_passwords_and_tokens(server):
         'the method token rejects a login with a password',
     )
     TAP.equal(
-        text_of(lambda: put(claviger.Client(server, token=token), b'a', b'x')),
+        text_of(lambda: claviger.Client(server, token=token).put(b'a', b'x')),
         None,
         'the method token accepts an existing token',
     )
@@ -102,7 +99,7 @@ def test_passwords_and_tokens(server):
     )
     plain = claviger.Client(server)
     TAP.equal(
-        text_of(lambda: put(plain, b'a', b'x')),
+        text_of(lambda: plain.put(b'a', b'x')),
         None,
         'a trust rule for one user gives that user to a client without a token',
     )
@@ -113,7 +110,7 @@ def test_passwords_and_tokens(server):
     )
     set_rules(server, 'host alice,bob all trust\nhost root all password\n')
     TAP.equal(
-        text_of(lambda: put(claviger.Client(server), b'a', b'x')),
+        text_of(lambda: claviger.Client(server).put(b'a', b'x')),
         NO_USER,
         'a trust rule for two users gives no user to a client without a token',
     )
@@ -130,17 +127,17 @@ def test_refused_before(server):
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     watch = Stream(alice)
     watch.create(key=b'a')
-    auth(root, 'RoleAdd', name='late')
-    auth(root, 'UserGrantRole', user='alice', role='late')
+    root.call('Auth/RoleAdd', name='late')
+    root.call('Auth/UserGrantRole', user='alice', role='late')
     TAP.ok(
-        wait_for(lambda: text_of(lambda: get(alice, b'a')) == INVALID),
+        wait_until(lambda: text_of(lambda: alice.range(b'a')) == INVALID),
         'a token is rejected once its user gets a role that a rule rejects',
     )
     TAP.ok(
         watch.ended(),
         'a watch is terminated once its user gets a role that a rule rejects',
     )
-    auth(root, 'RoleDelete', role='late')
+    root.call('Auth/RoleDelete', role='late')
 
 
 def test_peer():
@@ -159,7 +156,7 @@ def test_peer():
     server.endpoint = 'unix:' + path
     TAP.equal(
         [
-            text_of(lambda: put(claviger.Client(server), key, b'x'))
+            text_of(lambda: claviger.Client(server).put(key, b'x'))
             for key in (b'a', b'z')
         ],
         [None, 'etcdserver: permission denied'],
@@ -167,7 +164,7 @@ def test_peer():
     )
     set_rules(server, 'local alice peer\nhost all all reject\n')
     TAP.equal(
-        text_of(lambda: put(claviger.Client(server), b'a', b'x')),
+        text_of(lambda: claviger.Client(server).put(b'a', b'x')),
         NO_USER,
         'the method peer without a map rejects a different user name',
     )
@@ -175,7 +172,7 @@ def test_peer():
 
 
 def test_certificates():
-    directory = os.path.join(claviger._tmp, 'certificates')
+    directory = claviger.path('certificates')
     os.mkdir(directory)
     claviger.make_certificates(
         directory,
@@ -190,7 +187,7 @@ def test_certificates():
     )
     file = lambda name: os.path.join(directory, name)
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=claviger.CHEAP_LOGINS
         + [
             '--cert-file',
@@ -206,24 +203,23 @@ def test_certificates():
     )
     root = client('root')
     for name in ('root', 'alice'):
-        auth(root, 'UserAdd', name=name, password=name)
-    auth(root, 'RoleAdd', name='root')
-    auth(root, 'UserGrantRole', user='root', role='root')
-    auth(root, 'RoleAdd', name='r')
-    auth(
-        root,
-        'RoleGrantPermission',
+        root.call('Auth/UserAdd', name=name, password=name)
+    root.call('Auth/RoleAdd', name='root')
+    root.call('Auth/UserGrantRole', user='root', role='root')
+    root.call('Auth/RoleAdd', name='r')
+    root.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'),
+        perm=claviger.authpb.Permission(permType=2, key=b'a', range_end=b'b'),
     )
-    auth(root, 'UserGrantRole', user='alice', role='r')
-    auth(root, 'AuthEnable')
+    root.call('Auth/UserGrantRole', user='alice', role='r')
+    root.call('Auth/AuthEnable')
     set_rules(
         server,
         'hostssl root all password\nhostssl all all cert map=people\n',
         'people alice.smith alice\npeople URI:/^spiffe://prod/(.*)$ \\1\npeople root root\n',
     )
-    write = lambda name: text_of(lambda: put(client(name), b'a', b'x'))
+    write = lambda name: text_of(lambda: client(name).put(b'a', b'x'))
     TAP.equal(
         [write('alice.smith'), write('machine')],
         [None, None],
@@ -262,7 +258,7 @@ def test_certificates():
 def test_listener_for_both():
     """One port for TLS and plain connections: the rule fits what the client
     does."""
-    directory = os.path.join(claviger._tmp, 'both')
+    directory = claviger.path('both')
     os.mkdir(directory)
     ca = claviger.make_certificates(directory)
     server = claviger.Server(
@@ -301,8 +297,8 @@ def test_root_locked_out(server):
         position = os.path.getsize(server.log)
         return set_rules(
             server, rules.replace('; ', '\n')
-        ) or 'no rule allows the user root to log in' in claviger.log_since(
-            server, position
+        ) or 'no rule allows the user root to log in' in server.log_since(
+            position
         )
 
     for rules in (
@@ -396,9 +392,9 @@ def test_mistakes(server):
     except urllib.error.HTTPError as error:
         status = error.code
     TAP.ok(
-        status != 404 and 'changed' not in claviger.log_since(server, position),
+        status != 404 and 'changed' not in server.log_since(position),
         'a reload with invalid rules does not apply changed settings',
-        '%s %s' % (status, claviger.log_since(server, position)),
+        '%s %s' % (status, server.log_since(position)),
     )
     os.unlink(settings)
     server.stop()
@@ -410,8 +406,7 @@ def test_mistakes(server):
         started = False
     TAP.ok(
         not started
-        and 'line 2 column 14: module nosuchmodule'
-        in claviger.log_since(server, log),
+        and 'line 2 column 14: module nosuchmodule' in server.log_since(log),
         'the server refuses to start with invalid rules',
     )
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
@@ -421,13 +416,7 @@ def test_mistakes(server):
 
 def check(directory, *operands):
     run = subprocess.run(
-        [
-            os.path.join(claviger.BINDIR, 'clav_ctl'),
-            'hba-check',
-            '-D',
-            directory,
-            *operands,
-        ],
+        [claviger.program('clav_ctl'), 'hba-check', '-D', directory, *operands],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -436,7 +425,7 @@ def check(directory, *operands):
 
 
 def test_hba_check():
-    directory = os.path.join(claviger._tmp, 'rules')
+    directory = claviger.path('rules')
     os.mkdir(directory)
     TAP.ok(
         'as with etcd' in check(directory, 'alice', '10.1.2.3'),
@@ -479,13 +468,13 @@ def test_search_at_limit(server):
     )
     set_rules(server, rules % 'aa')
     TAP.equal(
-        text_of(lambda: put(claviger.Client(server), b'a', b'x')),
+        text_of(lambda: claviger.Client(server).put(b'a', b'x')),
         None,
         'a trust rule for a rejected user is skipped in favor of a later one',
     )
     set_rules(server, rules % ('a' * 60 + '!'))
     TAP.equal(
-        text_of(lambda: put(claviger.Client(server), b'a', b'x')),
+        text_of(lambda: claviger.Client(server).put(b'a', b'x')),
         NO_USER,
         'no later trust rule applies if a regular expression reaches its limit',
     )
@@ -499,14 +488,14 @@ def test_costly_names(server):
     def queue(connections, *request):
         """Send the requests while the authenticator is stopped, and resume it
         when they are in its mailboxes."""
-        assert wait_for(lambda: injection.is_stopped(authenticator))
+        assert wait_until(lambda: claviger.is_stopped(authenticator))
         triggers = [
             POINTS.arm(*SENT, claviger.backend_of(server, connection.sock))
             for connection in connections
         ]
         for connection in connections:
             connection.request('POST', *request)
-        assert wait_for(lambda: not any(map(os.path.exists, triggers)))
+        assert wait_until(lambda: not any(map(os.path.exists, triggers)))
         os.kill(authenticator, signal.SIGCONT)
 
     set_rules(server, 'host all all password\n')
@@ -533,7 +522,7 @@ def test_costly_names(server):
     )
     queue([writer], '/v3/kv/put', '{"key": "YQ=="}', {'Authorization': token})
     TAP.like(
-        lambda: claviger.log_since(server, position),
+        lambda: server.log_since(position),
         r'(?s)login from .*token from .*login from ',
         "the check of a writer's token does not wait for a queue of logins with expensive rule searches",
     )

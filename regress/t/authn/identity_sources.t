@@ -11,13 +11,12 @@ import threading
 import time
 
 import claviger
+from claviger import path, write
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.webservice import Service, make_certificates
-from claviger.client import console, httpconn, rpc
-from claviger.client.rpc import get
+from claviger.client import console, httpconn
 from claviger.faults import injection
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -293,7 +292,7 @@ def test_audit_and_denials():
     client = claviger.Client(SERVER, token=token)
     for rpc, act in ('Auth/Authenticate', lambda: login('token', token)), (
         'Connection/Login',
-        lambda: get(client, b'a'),
+        lambda: client.range(b'a'),
     ):
         act()
         event = last_event(rpc)
@@ -307,7 +306,7 @@ def test_audit_and_denials():
             + ' names the rule, the issuer, the original name and the roles',
         )
     configure(rules, maps + 'people group:ops +ops')
-    get(client, b'a')
+    client.range(b'a')
     TAP.equal(
         last_event('Connection/Login')['roles'],
         ['ops', 'r'],
@@ -341,7 +340,7 @@ def test_audit_and_denials():
         )
         texts = (
             str(ROOT.ask('SELECT * FROM denials'))
-            + claviger.log_since(SERVER, 0)
+            + SERVER.log_since(0)
             + open(path('audit')).read()
         )
         TAP.ok(
@@ -455,11 +454,11 @@ def test_withdrawal():
             for name in ('token', user)
         ]
         for client in clients:
-            rpc.get(client, b'a')
+            client.range(b'a')
         ROOT.ask('GRANT %s TO app' % role)
         TAP.equal(
             [
-                claviger.text_of(lambda: rpc.get(client, b'a'))
+                claviger.text_of(lambda: client.range(b'a'))
                 for client in clients
             ],
             [INVALID] * 2 + [None] * 2,
@@ -469,12 +468,12 @@ def test_withdrawal():
         ROOT.ask('REVOKE %s FROM app' % role)
     configure('host all all %s\nhost all all naughty' % service('a?error'))
     client = claviger.Client(SERVER, token='naughty-token-of-forgotten')
-    rpc.get(client, b'a')
-    claviger.wait_until(lambda: claviger.text_of(lambda: rpc.get(client, b'a')))
+    client.range(b'a')
+    claviger.wait_until(lambda: claviger.text_of(lambda: client.range(b'a')))
     TAP.ok(
         claviger.wait_until(
             lambda: 'a token of user forgotten is no longer valid'
-            in claviger.log_since(SERVER, 0)
+            in SERVER.log_since(0)
         ),
         "a recheck notices that an issuer has forgotten its token, although another issuer fails",
     )
@@ -596,13 +595,15 @@ SEEN = []
 SERVICE = Service(answer, certificate=None)
 for provider in 'simple', 'jwt,sign-method=RS256,priv-key=' + path('own'):
     openssl('genpkey', '-algorithm', 'RSA', '-out', path('own'))
-    SERVER = console.Server(
-        [
+    SERVER = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--modules=audit_log file=' + write('audit', ''),
             '--audit-required',
             '--module-timeout=60000',
             '--auth-token=' + provider,
-        ]
+        ],
+        console=True,
     ).start()
     AUDIT = open(path('audit'))
     injection.set_up_auth(SERVER)

@@ -16,14 +16,12 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of
+from claviger import error_of, token_of, wait_until
+from claviger.auth import access
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import unb64
 from claviger.auth.jwts import url64 as b64
-from claviger.client import rpc
-from claviger.client.rpc import get, put, token_of
 from claviger.faults import injection
-from claviger.faults.injection import KV, E, wait_for
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
@@ -33,7 +31,7 @@ BAD_LOGIN = (
     S.INVALID_ARGUMENT,
     'etcdserver: authentication failed, invalid user ID or password',
 )
-DIR = claviger._tmp
+DIR = claviger.TMP
 
 
 def path(name):
@@ -93,7 +91,7 @@ def start(options):
 def read_with(server, token):
     client = claviger.Client(server, token=token)
     try:
-        return error_of(lambda: get(client, b'a'))
+        return error_of(lambda: client.range(b'a'))
     finally:
         client.close()
 
@@ -209,7 +207,7 @@ def check_refusals(server, claims):
                 {k: claims[k] for k in ('exp', 'revision', 'username')},
             ),
         ),
-        ('a simple token', claviger.made_up_token(5)),
+        ('a simple token', access.made_up_token(5)),
         ('empty', ''),
         ('of 60 kB', good + 'A' * 60000),
     ):
@@ -227,17 +225,17 @@ def check_invalidation(server, claims):
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     bob = claviger.Client(server, token=token_of(server, 'bob', 'bob'))
     both = lambda: (
-        error_of(lambda: get(alice, b'a')),
-        error_of(lambda: get(bob, b'a')),
+        error_of(lambda: alice.range(b'a')),
+        error_of(lambda: bob.range(b'a')),
     )
     TAP.equal(
         both(),
         (None, None),
         'the JWTs of two users both work before any change',
     )
-    rpc.auth(root, 'UserAdd', name='carol', password='carol')
+    root.call('Auth/UserAdd', name='carol', password='carol')
     TAP.equal(both(), (None, None), 'adding a user invalidates no token')
-    rpc.auth(root, 'UserChangePassword', name='alice', password='new')
+    root.call('Auth/UserChangePassword', name='alice', password='new')
     TAP.equal(
         both(),
         (BAD_TOKEN, None),
@@ -249,7 +247,7 @@ def check_invalidation(server, claims):
         BAD_TOKEN,
         'a JWT from before a password change is rejected on a new connection',
     )
-    rpc.auth(root, 'UserChangePassword', name='alice', password='alice')
+    root.call('Auth/UserChangePassword', name='alice', password='alice')
     for client in (root, alice, bob):
         client.close()
 
@@ -257,22 +255,22 @@ def check_invalidation(server, claims):
 def check_death(server):
     """Clients that are logged in do not need the authenticator."""
     client = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    put(client, b'a', b'first')
+    client.put(b'a', b'first')
     victim = claviger.auxiliary(server, 'authentica')
     os.kill(victim, signal.SIGSTOP)
     TAP.equal(
-        [error_of(lambda: put(client, b'a', b'%d' % i)) for i in range(20)],
+        [error_of(lambda: client.put(b'a', b'%d' % i)) for i in range(20)],
         [None] * 20,
         'writes continue while the authenticator is stopped',
     )
     os.kill(victim, signal.SIGKILL)
     TAP.equal(
-        error_of(lambda: put(client, b'a', b'x')),
+        error_of(lambda: client.put(b'a', b'x')),
         None,
         'writes continue after the authenticator is killed',
     )
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: claviger.auxiliary(server, 'authentica')
             not in (None, victim)
         ),
@@ -304,7 +302,7 @@ def check_exchange(server, claims):
 
     install(keys['one'] + keys['two'], 'one')
     TAP.ok(
-        wait_for(lambda: read_with(server, new) is None),
+        wait_until(lambda: read_with(server, new) is None),
         'a JWT signed with an added key is accepted after a reload',
     )
     TAP.equal(
@@ -314,7 +312,7 @@ def check_exchange(server, claims):
     )
     install(keys['two'], 'two')
     TAP.ok(
-        wait_for(lambda: read_with(server, old) == BAD_TOKEN),
+        wait_until(lambda: read_with(server, old) == BAD_TOKEN),
         'a JWT signed with a removed key is rejected',
     )
     TAP.equal(
@@ -325,9 +323,9 @@ def check_exchange(server, claims):
     position = os.path.getsize(server.log)
     install('rubbish', 'one')
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: 'keeping the previous JWT keys'
-            in claviger.log_since(server, position)
+            in server.log_since(position)
         ),
         'an invalid key file is reported in the log',
     )
@@ -347,16 +345,8 @@ def check_exchange(server, claims):
 def check_verify_only():
     server = start('sign-method=ES256,pub-key=' + path('ec.pub'))
     client = claviger.Client(server)
-    lease = client.call(
-        'etcdserverpb.Lease/LeaseGrant',
-        E.LeaseGrantRequest(TTL=2),
-        E.LeaseGrantResponse,
-    ).ID
-    client.call(
-        KV + 'Put',
-        E.PutRequest(key=b'leased', value=b'x', lease=lease),
-        E.PutResponse,
-    )
+    lease = client.call('Lease/LeaseGrant', TTL=2).ID
+    client.put(b'leased', b'x', lease=lease)
     client.close()
     injection.set_up_auth(server)
     TAP.equal(
@@ -372,15 +362,15 @@ def check_verify_only():
     token = es256(claims)
     root = claviger.Client(server, token=token)
     TAP.equal(
-        error_of(lambda: get(root, b'a')),
+        error_of(lambda: root.range(b'a')),
         None,
         'a server with only a public key accepts JWTs that others have signed',
     )
     TAP.ok(
-        wait_for(lambda: not get(root, b'leased').kvs),
+        wait_until(lambda: not root.range(b'leased').kvs),
         'leases expire on a server with only a public key',
     )
-    rpc.auth(root, 'UserChangePassword', name='root', password='new')
+    root.call('Auth/UserChangePassword', name='root', password='new')
     TAP.equal(
         read_with(server, token),
         BAD_TOKEN,
@@ -436,7 +426,7 @@ def check_bad_settings():
     ):
         run = subprocess.run(
             [
-                os.path.join(claviger.BINDIR, 'claviger'),
+                claviger.program('claviger'),
                 '--data-dir',
                 path('never'),
                 '--auth-token',
@@ -472,8 +462,8 @@ def main():
     )
     injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    rpc.auth(root, 'UserAdd', name='bob', password='bob')
-    rpc.auth(root, 'UserGrantRole', user='bob', role='r')
+    root.call('Auth/UserAdd', name='bob', password='bob')
+    root.call('Auth/UserGrantRole', user='bob', role='r')
     root.close()
     TAP.equal(
         error_of(lambda: token_of(server, 'alice', 'wrong')),

@@ -4,16 +4,15 @@ import hashlib
 import os
 
 import claviger
-from claviger.auth.access import BAD_LOGIN, Member, outcome
-from claviger.harness.scratch import write
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import ROOT_PASSWORD, Cluster, write
+from claviger.auth.access import BAD_LOGIN, outcome
 
 TAP = claviger.Tap()
 TOKEN = 'a-token-that-is-long-enough-to-be-sent-as-a-user-name'
 
 cluster = Cluster(
     1,
-    kind=Member,
+    console=True,
     args=[
         '--hba-file='
         + write(
@@ -59,7 +58,7 @@ for end in ('', '\n', '\r\n', '\r'):
     TAP.equal(
         (
             outcome(lambda: server.login('root', ROOT_PASSWORD + end)),
-            'ends with a newline' in claviger.log_since(server, position),
+            'ends with a newline' in server.log_since(position),
         ),
         (BAD_LOGIN, True) if end else (None, False),
         'a password followed by %r is compared exactly, and the log explains a mismatch'

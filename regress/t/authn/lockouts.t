@@ -7,13 +7,12 @@ import os
 import time
 
 import claviger
+from claviger import audit_events, path, write
 from claviger.auth import logins, webservice
-from claviger.auth.access import audit_events
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.logins import LOGINS
 from claviger.client import console
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 ATTEMPTS = 5
@@ -39,7 +38,7 @@ def configure(rules, options=''):
     claviger.reload_settings(
         SERVER, modules=json.dumps(modules), module_timeout=120000
     )
-    SERVER.set_rules(rules)
+    logins.set_rules(SERVER, rules)
 
 
 def jwt(seconds):
@@ -242,7 +241,7 @@ def test_reports():
 WINDOWS = iter(range(9000, 9999))
 os.mkdir(path('audit'))
 AUDIT = path('audit/events')
-SERVER = logins.Server(claviger.CHEAP_LOGINS)
+SERVER = logins.start_server(claviger.CHEAP_LOGINS)
 ROOT = console.Client(SERVER)
 for user in 'web', 'ann', 'bob', 'dave':
     ROOT.ask("CREATE USER %s PASSWORD 'right' IN ROLE clav_console" % user)

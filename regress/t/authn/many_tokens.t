@@ -7,9 +7,9 @@ import os
 import signal
 
 import claviger
+from claviger import write
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, Failed
-from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 NTOKENS = int(os.environ.get('MANY_TOKENS', 5000))
@@ -47,16 +47,18 @@ def in_batches(numbers, make_call):
 
 
 def test(name, provider):
-    server = console.Server(
-        [
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--auth-token=' + provider,
             '--auth-token-ttl=3600',
             '--argon2-memory=8',
             '--backend-nice=0',
             '--unsafe-no-fsync',
-        ]
+        ],
+        console=True,
     ).start()
-    server.set_up()
+    console.set_up(server)
     session = console.Client(server)
     for i in range(NUSERS):
         session.ask(
@@ -147,7 +149,7 @@ def test(name, provider):
 
     server.process.send_signal(signal.SIGHUP)
     assert claviger.wait_until(
-        lambda: 'settings reloaded' in claviger.log_since(server, 0)
+        lambda: 'settings reloaded' in server.log_since(0)
     )
     for i, keepalive in zip(lessees, keepalives):
         keepalive.send(ID=i)

@@ -20,7 +20,6 @@ import grpc
 import claviger
 from claviger import wait_until
 from claviger.auth import webservice
-from claviger.client import console, rpc
 from claviger.faults import injection
 
 TAP = claviger.Tap()
@@ -30,11 +29,11 @@ NOT_AUDITED = (
 )
 FLOOD = 30
 AWAITS = ('backend-awaits-reply', 'sleep:1')
-POINTS = injection.Points([AWAITS])
+POINTS = claviger.Points([AWAITS])
 # the backend of a closed connection waits so long for work other than audit
 # events
 CLEANUP_WAIT_S = 5
-AUDIT = os.path.join(claviger._tmp, 'audit')
+AUDIT = claviger.path('audit')
 EVENTS = os.path.join(AUDIT, 'events')
 
 
@@ -212,7 +211,7 @@ def test_long_queue():
         'queued logins may wait longer than module_timeout while the module responds',
     )
     TAP.equal(
-        claviger.log_since(SERVER, position).count('killing its process'),
+        SERVER.log_since(position).count('killing its process'),
         0,
         "a long queue does not get the module's process killed",
     )
@@ -300,7 +299,7 @@ def test_hang_up():
     sql.sendall(b'p' + struct.pack('!I', 10) + b'guess\0')
     client = claviger.Client(SERVER)
     call = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
-        injection.E.AuthenticateRequest(
+        claviger.pb.AuthenticateRequest(
             name='grpc', password='guess'
         ).SerializeToString()
     )
@@ -335,8 +334,7 @@ def test_hang_up():
     )
     TAP.ok(
         wait_until(lambda: count() == 3, 30)
-        and 'login of user "grpc" from 127.0.0.1:'
-        in claviger.log_since(SERVER, 0),
+        and 'login of user "grpc" from 127.0.0.1:' in SERVER.log_since(0),
         'wrong passwords of disconnected clients are counted and logged',
         count(),
     )
@@ -351,14 +349,14 @@ def test_hang_up_early():
     client = claviger.Client(SERVER)
     grpc.channel_ready_future(client.channel).result(60)
     authenticate = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate')
-    request = injection.E.AuthenticateRequest(
+    request = claviger.pb.AuthenticateRequest(
         name='early', password='guess'
     ).SerializeToString()
     calls = [authenticate.future(request) for _ in range(5)]
     # the answer shows that the backend has read the calls before it
     claviger.error_of(
         lambda: authenticate(
-            injection.E.AuthenticateRequest(
+            claviger.pb.AuthenticateRequest(
                 name='early', password='x' * 40000
             ).SerializeToString()
         )
@@ -398,7 +396,7 @@ def test_backlog():
     """A client gives up more writes than its backend keeps events for, and
     hangs up while the module is stuck."""
     reload(audit_required=False)
-    token = rpc.token_of(SERVER, 'root', 'root')
+    token = claviger.token_of(SERVER, 'root', 'root')
     pipe = os.path.join(AUDIT, 'pipe')
     os.mkfifo(pipe)
     reload(
@@ -409,11 +407,11 @@ def test_backlog():
     client = claviger.Client(SERVER, token=token)
     # a request that is canceled while its token is being checked has no event
     with open(os.open(pipe, os.O_RDWR)):
-        rpc.get(client, b'a')
+        client.range(b'a')
     # one event each, unlike a put
     grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')
     begin = lambda i: grant.future(
-        injection.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(),
+        claviger.pb.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(),
         metadata=[('token', token)],
     )
     applied = lambda: int(
@@ -428,7 +426,7 @@ def test_backlog():
             call.cancel()
     TAP.like(
         grant.future(
-            injection.E.LeaseGrantRequest(TTL=3600).SerializeToString(),
+            claviger.pb.LeaseGrantRequest(TTL=3600).SerializeToString(),
             0.3,
             [('token', token)],
         )
@@ -465,13 +463,15 @@ def test_stuck_sink():
     pipe = os.path.join(AUDIT, 'stuck')
     os.mkfifo(pipe)
     reload(modules='naughty events=' + pipe, module_timeout=120000)
-    client = claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
+    client = claviger.Client(
+        SERVER, token=claviger.token_of(SERVER, 'root', 'root')
+    )
     injection.only_worker_left(SERVER)
     lost = lambda: claviger.metric(SERVER, 'claviger_audit_lost_total')
     before = lost()
     for _ in range(10):
-        rpc.put(client, b'k', b'')
-    rpc.get(client, b'k')
+        client.put(b'k', b'')
+    client.range(b'k')
     os.kill(claviger.auxiliary(SERVER, 'authentica'), signal.SIGKILL)
     TAP.ok(
         wait_until(lambda: lost() - before == 1 + 2 * 10 + 1, 30),
@@ -500,9 +500,11 @@ def test_stuck_sink():
 def main():
     injection.set_up_auth(SERVER)
     # the audit shows the name in a failed login only if the server knows it
-    root = claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
+    root = claviger.Client(
+        SERVER, token=claviger.token_of(SERVER, 'root', 'root')
+    )
     for name in 'console', 'early', 'grpc', 'json', 'waiting':
-        rpc.auth(root, 'UserAdd', name=name)
+        root.call('Auth/UserAdd', name=name)
     root.close()
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
         file.write(
@@ -524,5 +526,9 @@ def main():
 
 
 DIRECTORY = Directory()
-SERVER = console.Server(['--first-request-timeout=0'], env=POINTS.env()).start()
+SERVER = claviger.Server(
+    claviger.CHEAP_LOGINS + ['--first-request-timeout=0'],
+    env=POINTS.env(),
+    console=True,
+).start()
 main()

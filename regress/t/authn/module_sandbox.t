@@ -12,15 +12,11 @@ import subprocess
 import grpc
 
 import claviger
+from claviger import path, pb, write
 from claviger.auth import keytrace
-from claviger.client import console
 from claviger.faults import seccomp
-from claviger.harness.scratch import path, write
-
-E = claviger.load_protos()['etcdserverpb']
 
 TAP = claviger.Tap()
-AUTH = 'etcdserverpb.Auth/'
 LANDLOCK_ABI = ctypes.CDLL(None).syscall(444, None, 0, 1)
 # the system may lack these, or forbid them to everybody
 OPTIONAL = 'io_uring', 'keyring', 'mptcp', 'fastopen', 'getfd'
@@ -36,14 +32,16 @@ DECLARED = write('declared', 'x')
 
 
 def new_server(rules, *args):
-    server = console.Server(
-        [
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--auth-token=jwt,sign-method=HS256,priv-key=' + KEY,
             '--module-processes=1',
             '--module-timeout=60000',
             *args,
         ],
         env={'A_SECRET': 'of the environment'},
+        console=True,
     )
     server.args.append(
         '--hba-file='
@@ -80,19 +78,9 @@ class Target:
         server.popen = popen
         server.start()
         self.client = client = claviger.Client(server)
-        client.call(
-            AUTH + 'UserAdd',
-            E.AuthUserAddRequest(name='root', password='root'),
-            E.AuthUserAddResponse,
-        )
-        client.call(
-            AUTH + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user='root', role='root'),
-            E.AuthUserGrantRoleResponse,
-        )
-        client.call(
-            AUTH + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse
-        )
+        client.call('Auth/UserAdd', name='root', password='root')
+        client.call('Auth/UserGrantRole', user='root', role='root')
+        client.call('Auth/AuthEnable')
         with open(server.args[-1].split('=')[1], 'a') as rules:
             rules.write(
                 'host all all naughty events=%s %s\n' % (self.events, options)
@@ -104,15 +92,11 @@ class Target:
 
     def attack(self, name, target=''):
         """Has it succeeded?  A crash of the module is an error of the test."""
-        request = E.AuthenticateRequest(
+        request = pb.AuthenticateRequest(
             name='attack-' + name, password=str(target) or '-'
         )
         try:
-            return bool(
-                self.client.call(
-                    AUTH + 'Authenticate', request, E.AuthenticateResponse
-                ).token
-            )
+            return bool(self.client.call('Auth/Authenticate', request).token)
         except grpc.RpcError as error:
             if 'authentication failed' not in error.details():
                 raise
@@ -415,7 +399,7 @@ def test_secrets():
 def test_other_systems():
     def by_hand(*words, secret='', **more):
         run = subprocess.run(
-            [os.path.join(claviger.BINDIR, 'clav_module'), *words],
+            [claviger.program('clav_module'), *words],
             input=str(secret),
             text=True,
             stdout=subprocess.PIPE,

@@ -8,15 +8,12 @@ import time
 import uuid
 
 import claviger
-from claviger import text_of, wait_until
+from claviger import Stream, path, text_of, token_of, wait_until, write
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.webservice import Service
 from claviger.client import console, jsonclient
-from claviger.client.rpc import get, put, token_of
-from claviger.client.watch import Stream
 from claviger.faults import injection
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -65,7 +62,7 @@ def read_with(token, server=None):
     """The error of a Range with the token in its metadata."""
     client = claviger.Client(server or SERVER, token=token)
     try:
-        return text_of(lambda: get(client, b'a'))
+        return text_of(lambda: client.range(b'a'))
     finally:
         client.close()
 
@@ -87,11 +84,9 @@ def check_refusal(what, token, reason):
         "a module's token is rejected in requests and in logins: " + what,
     )
     TAP.ok(
-        wait_until(
-            lambda: claviger.log_since(SERVER, position).count(reason) == 2
-        ),
+        wait_until(lambda: SERVER.log_since(position).count(reason) == 2),
         'the log gives the reason for a rejected token: ' + reason,
-        claviger.log_since(SERVER, position),
+        SERVER.log_since(position),
     )
 
 
@@ -128,16 +123,8 @@ def test_user_added():
         not any(watch.create(key=b'a').canceled for watch in watches),
         "a module's user can watch with a JWT and with a login token",
     )
-    lease = clients[0].call(
-        'etcdserverpb.Lease/LeaseGrant',
-        injection.E.LeaseGrantRequest(TTL=600),
-        injection.E.LeaseGrantResponse,
-    )
-    clients[0].call(
-        'etcdserverpb.KV/Put',
-        injection.E.PutRequest(key=b'a1', lease=lease.ID),
-        injection.E.PutResponse,
-    )
+    lease = clients[0].call('Lease/LeaseGrant', TTL=600)
+    clients[0].put(b'a1', lease=lease.ID)
     TAP.equal(
         ROOT.ask('SELECT owner FROM leases'),
         [['eve']],
@@ -148,7 +135,10 @@ def test_user_added():
         [
             text_of(lambda: call(client))
             for client in clients
-            for call in (lambda c: get(c, b'a'), lambda c: put(c, b'a', b''))
+            for call in (
+                lambda c: c.range(b'a'),
+                lambda c: c.put(b'a', b'').header.revision,
+            )
         ],
         [INVALID] * 4,
         "creating a stored user invalidates the tokens of a module's user with that name",
@@ -177,10 +167,8 @@ def test_user_added():
 
 def test_user_deleted():
     ROOT.ask("CREATE USER bob PASSWORD 'bob' IN ROLE r")
-    put(
-        claviger.Client(SERVER, token=sign('bob', issuer='stored')),
-        b'a-secret',
-        b'',
+    claviger.Client(SERVER, token=sign('bob', issuer='stored')).put(
+        b'a-secret', b''
     )
     TAP.ok(
         wait_until(
@@ -235,7 +223,7 @@ def test_many_groups():
                 read_with(token),
                 text_of(lambda: token_of(SERVER, 'token', token)),
                 text_of(lambda: token_of(SERVER, token, 'x')),
-                text_of(lambda: put(gateway, b'a', b'')),
+                text_of(lambda: gateway.put(b'a', b'')),
             ],
             [None] * 4,
             'a token with 200 %s groups (%d bytes) works as metadata, password, user name and header'
@@ -266,10 +254,9 @@ def test_many_groups():
     TAP.equal(run.stdout, 'OK\n', 'a token with 200 groups works with etcdctl')
     TAP.equal(
         text_of(
-            lambda: get(
-                claviger.Client(SERVER, token=token_of(SERVER, 'web', 'x')),
-                b'a',
-            )
+            lambda: claviger.Client(
+                SERVER, token=token_of(SERVER, 'web', 'x')
+            ).range(b'a')
         ),
         None,
         'a login works when auth_http returns 200 groups',
@@ -289,18 +276,18 @@ def test_groups_that_become_roles():
     )
     token = token_of(SERVER, 'webmaster', 'x')
     TAP.equal(
-        text_of(lambda: get(client, b'z')),
+        text_of(lambda: client.range(b'z')),
         DENIED,
         'a group without a matching role grants no permission',
     )
     ROOT.ask("CREATE ROLE late; GRANT READ ON KEY 'z' TO late")
     TAP.ok(
-        wait_until(lambda: text_of(lambda: get(client, b'z')) is None, 20),
+        wait_until(lambda: text_of(lambda: client.range(b'z')) is None, 20),
         "a token's group takes effect once a role with that name is created",
     )
     set_rules('host +unwanted all reject\n' + RULES)
     TAP.ok(
-        wait_until(lambda: text_of(lambda: get(client, b'z')) == INVALID, 20),
+        wait_until(lambda: text_of(lambda: client.range(b'z')) == INVALID, 20),
         'a new HBA rule that rejects a group invalidates a JWT with that group',
     )
     TAP.ok(
@@ -313,7 +300,10 @@ def test_rule_about_a_group():
     """The server forgets a group that is no role, so a module cannot tell who
     is in it."""
     write('abac', 'deny read key a for role contractors\n')
-    server = console.Server(['--modules=abac file=' + path('abac')]).start()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--modules=abac file=' + path('abac')],
+        console=True,
+    ).start()
     injection.set_up_auth(server)
     set_rules(RULES, server)
 
@@ -325,7 +315,7 @@ def test_rule_about_a_group():
         'an abac deny rule for a nonexistent role denies a member of that group',
     )
     TAP.ok(
-        '"contractors", which does not exist' in claviger.log_since(server, 0),
+        '"contractors", which does not exist' in server.log_since(0),
         'the log names the nonexistent role in an abac rule',
     )
     console.Client(server, path=server.socket_path).ask(
@@ -367,11 +357,9 @@ def test_permanent_refusals():
         position = os.path.getsize(SERVER.log)
         TAP.ok(
             read_with(token) == INVALID
-            and wait_until(
-                lambda: reason in claviger.log_since(SERVER, position)
-            ),
+            and wait_until(lambda: reason in SERVER.log_since(position)),
             'the log gives the reason for rejecting a token that is ' + what,
-            claviger.log_since(SERVER, position),
+            SERVER.log_since(position),
         )
 
 
@@ -393,7 +381,7 @@ write(
     ),
 )
 SERVICE = Service(answer_login, certificate=None)
-SERVER = console.Server().start()
+SERVER = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
 injection.set_up_auth(SERVER)
 set_rules(RULES)
 ROOT = console.Client(SERVER, path=SERVER.socket_path)

@@ -10,19 +10,14 @@ import time
 import urllib.request
 
 import claviger
-from claviger import text_of
-from claviger.auth import webservice
+from claviger import Stream, path, text_of, token_of, wait_until, write
+from claviger.auth import access, webservice
 from claviger.auth.access import told
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
-from claviger.client.rpc import auth, get, put, token_of
-from claviger.client.watch import Stream
 from claviger.faults import injection
-from claviger.faults.injection import wait_for
-from claviger.harness import scratch
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -70,7 +65,7 @@ def start(rules, args=(), **options):
     ).start()
     injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    put(root, b'ak', b'value')
+    root.put(b'ak', b'value')
     root.close()
     claviger.reload(server, hba=rules)
     return server
@@ -118,22 +113,22 @@ def transcript_t4():
     )
     client = claviger.Client(server, token=good)
     TAP.equal(
-        get(client, b'ak').kvs[0].value,
+        client.range(b'ak').kvs[0].value,
         b'value',
         "a module's token is accepted in gRPC metadata without a login",
     )
     TAP.equal(
-        text_of(lambda: put(client, b'b', b'x')),
+        text_of(lambda: client.put(b'b', b'x')),
         DENIED,
         'a write outside the roles that a module granted is denied',
     )
     TAP.equal(
-        text_of(lambda: put(client, b'ak', b'x')),
+        text_of(lambda: client.put(b'ak', b'x')),
         None,
         'a user who is not stored can write with the roles that a module granted',
     )
     TAP.equal(
-        text_of(lambda: auth(client, 'UserList')),
+        text_of(lambda: client.call('Auth/UserList')),
         DENIED,
         "a module's user without the role root cannot list users",
     )
@@ -149,7 +144,7 @@ def transcript_t4():
         ('garbage', 'x.y.z'),
     ):
         TAP.equal(
-            text_of(lambda: get(claviger.Client(server, token=bad), b'ak')),
+            text_of(lambda: claviger.Client(server, token=bad).range(b'ak')),
             INVALID,
             'a request with an invalid token is rejected: ' + what,
         )
@@ -166,7 +161,7 @@ def transcript_t4():
     )
     TAP.equal(
         [
-            text_of(lambda: get(claviger.Client(server, token=big), b'ak')),
+            text_of(lambda: claviger.Client(server, token=big).range(b'ak')),
             text_of(lambda: token_of(server, 'token', big)),
             text_of(lambda: token_of(server, big, 'x')),
         ],
@@ -182,7 +177,9 @@ def transcript_t4():
     TAP.equal(
         [
             text_of(
-                lambda: auth(claviger.Client(server, token=root), 'UserList')
+                lambda: claviger.Client(server, token=root).call(
+                    'Auth/UserList'
+                )
             ),
             text_of(lambda: token_of(server, 'token', root)),
             text_of(lambda: token_of(server, root, 'x')),
@@ -213,7 +210,7 @@ def two_issuers():
         TAP.equal(
             [
                 text_of(
-                    lambda: get(claviger.Client(server, token=token), b'ak')
+                    lambda: claviger.Client(server, token=token).range(b'ak')
                 ),
                 text_of(lambda: token_of(server, 'token', token)),
             ],
@@ -240,8 +237,8 @@ def rules_change():
     dan = claviger.Client(server, token='naughty-token-of-dan')
     TAP.equal(
         [
-            text_of(lambda: put(eve, b'a1', b'x')),
-            text_of(lambda: put(dan, b'a1', b'x')),
+            text_of(lambda: eve.put(b'a1', b'x')),
+            text_of(lambda: dan.put(b'a1', b'x')),
         ],
         [None, None],
         'both a login and a token that a module accepts can write',
@@ -252,8 +249,10 @@ def rules_change():
         watch.create(key=b'a').created,
         'a token that its module will later reject opens a watch',
     )
-    is_refused = wait_for(lambda: text_of(lambda: get(once, b'a')) == INVALID)
-    put(eve, b'a', b'after the refusal')
+    is_refused = wait_until(
+        lambda: text_of(lambda: once.range(b'a')) == INVALID
+    )
+    eve.put(b'a', b'after the refusal')
     TAP.ok(
         is_refused
         and watch.ended()
@@ -267,7 +266,7 @@ def rules_change():
     # abac
     token_of(server, 'eve', 'good')
     claviger.reload(server, hba='host all all password\n')
-    assert wait_for(
+    assert wait_until(
         lambda: text_of(lambda: token_of(server, 'eve', 'good')) == FAILED
     )
     os.kill(policy, signal.SIGCONT)
@@ -277,8 +276,8 @@ def rules_change():
         'a token is rejected if its rule is removed while modules are checking it',
     )
     TAP.ok(
-        wait_for(
-            lambda: [text_of(lambda: put(c, b'a1', b'x')) for c in (eve, dan)]
+        wait_until(
+            lambda: [text_of(lambda: c.put(b'a1', b'x')) for c in (eve, dan)]
             == [INVALID] * 2
         ),
         "a module's users lose access when its rule is replaced by the method password",
@@ -316,7 +315,7 @@ def revocation(server, keys, good):
     )
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
     TAP.equal(
-        text_of(lambda: get(claviger.Client(server, token=good), b'ak')),
+        text_of(lambda: claviger.Client(server, token=good).range(b'ak')),
         INVALID,
         'a token signed with a removed key is rejected',
     )
@@ -325,14 +324,12 @@ def revocation(server, keys, good):
         'watches opened after a login are terminated when the issuer removes the signing key',
     )
     TAP.equal(
-        [text_of(lambda: get(client, b'ak')) for client in logins],
+        [text_of(lambda: client.range(b'ak')) for client in logins],
         [INVALID] * 2,
         'tokens returned by a login are rejected when the issuer removes the signing key',
     )
-    put(
-        claviger.Client(server, token=token_of(server, 'root', 'root')),
-        b'ak',
-        b'later',
+    claviger.Client(server, token=token_of(server, 'root', 'root')).put(
+        b'ak', b'later'
     )
     TAP.equal(
         told(streams[1]),
@@ -368,7 +365,7 @@ def revocation_at_url():
     )
     server = start(
         'host root all password\nhost all all auth_jwt audience=kv jwks_url=%s ca_file=%s roles_claim=roles\n'
-        % (service.url, scratch.path('ca.pem')),
+        % (service.url, claviger.path('ca.pem')),
         ['--module-timeout=10m'],
     )
     token = sign('five', sub='eve', roles=['r'])
@@ -430,8 +427,8 @@ def naughty_modules():
     client = claviger.Client(server, token=token_of(server, 'eve', 'good'))
     TAP.equal(
         [
-            text_of(lambda: put(client, b'a1', b'x')),
-            text_of(lambda: put(client, b'z', b'x')),
+            text_of(lambda: client.put(b'a1', b'x')),
+            text_of(lambda: client.put(b'z', b'x')),
         ],
         [None, DENIED],
         'a login token has exactly the roles that the module granted',
@@ -484,11 +481,11 @@ def naughty_modules():
     authenticator = claviger.auxiliary(server, 'authentica')
     os.kill(authenticator, 9)
     TAP.ok(
-        wait_for(lambda: log_in('eve') is None),
+        wait_until(lambda: log_in('eve') is None),
         'a new authenticator starts the module again',
     )
     TAP.equal(
-        text_of(lambda: put(client, b'a1', b'x')),
+        text_of(lambda: client.put(b'a1', b'x')),
         None,
         'a token from a module login survives a restart of the authenticator',
     )
@@ -499,13 +496,13 @@ def naughty_modules():
         ).stdout.split()
     )
     # other tests use this module, too
-    own = wait_for(
+    own = wait_until(
         lambda: modules('-P', str(claviger.auxiliary(server, 'authentica')))
     )
     TAP.ok(own, 'the module runs in child processes of the authenticator')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.ok(
-        wait_for(lambda: not own & modules()),
+        wait_until(lambda: not own & modules()),
         'no module process remains after the server stops',
     )
 
@@ -555,13 +552,13 @@ def token_found_by_module():
         '%s:eve:clav_console\n' % hashlib.sha256(token.encode()).hexdigest(),
     )
     empty = write('empty', '')
-    server = console.Server().start()
-    server.set_up()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
+    console.set_up(server)
 
     def log_in(console_user):
         claviger.reload(
             server,
-            ident=claviger.identity_map('clav_console'),
+            ident=access.identity_map('clav_console'),
             hba='host root all password\nconsole %s all auth_file tokens=%s map=same\n'
             'host all all auth_file file=%s tokens=%s map=same\n'
             % (console_user, empty, empty, tokens),
@@ -590,7 +587,7 @@ def token_found_by_module():
 
 def reload_during_check():
     stop = ('mailbox-replied', 'stop')
-    points = injection.Points([stop])
+    points = claviger.Points([stop])
     server = start(
         'host root all password\nhost all all naughty\n', env=points.env()
     )
@@ -598,17 +595,17 @@ def reload_during_check():
     catch_up(connection)
     backend = claviger.backend_of(server, connection.socket)
     armed = points.arm(*stop, backend)
-    has_reply = lambda: not os.path.exists(armed) and injection.is_stopped(
+    has_reply = lambda: not os.path.exists(armed) and claviger.is_stopped(
         backend
     )
     call = Call(
         connection, 'etcdserverpb.KV/Range', 'naughty-token-of-eve', key=b'ak'
     )
     # the first reply only says that the token needs a module
-    assert wait_for(has_reply)
+    assert wait_until(has_reply)
     points.arm(*stop, backend)
     os.kill(backend, signal.SIGCONT)
-    assert wait_for(has_reply)
+    assert wait_until(has_reply)
     claviger.reload(
         server,
         hba='host root all password\nhost ann all reject\nhost all all naughty\n',

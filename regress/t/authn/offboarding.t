@@ -10,14 +10,12 @@ import os
 import time
 
 import claviger
-from claviger import wait_until
+from claviger import wait_until, write
 from claviger.auth import access
 from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome, reads, writes
 from claviger.auth.jwts import url64
 from claviger.auth.webservice import Service
 from claviger.deployment import document
-from claviger.harness.scratch import write
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 DANA = 'sso:dana@example.com'
@@ -57,8 +55,8 @@ def shell(commands):
     return claviger.run(
         'bash',
         '-ec',
-        'sql() { CLAVIGER_PASSWORD=x %s/clavsql -h %s -p 5432 -U root <<<"$1"; }\n%s'
-        % (claviger.BINDIR, FIRST.dir, commands),
+        'sql() { CLAVIGER_PASSWORD=x %s/clavsql %s -U root <<<"$1"; }\n%s'
+        % (claviger.BINDIR, ' '.join(FIRST.socket_options()), commands),
     )[1]
 
 
@@ -144,7 +142,9 @@ def test_runbook():
         issue('dana', iat=int(time.time())),
     ]
     watches = [
-        member.watch(token) for member in MEMBERS for token in old + [opaque]
+        access.open_watch(member, token)
+        for member in MEMBERS
+        for token in old + [opaque]
     ]
     session = MEMBERS[1].console(DANA, password)
     lease = FIRST.call('Lease/LeaseGrant', TTL=600, token=jwt).ID
@@ -192,7 +192,7 @@ def test_runbook():
     TAP.equal(
         [
             outcome(lambda: FIRST.login(DANA, password)),
-            outcome(lambda: FIRST.keep_alive(jwt, lease)),
+            outcome(lambda: access.renew(FIRST, jwt, lease)),
         ],
         [BAD_LOGIN, BAD_TOKEN],
         'logins and keepalives fail',
@@ -259,10 +259,10 @@ def test_missed_statements():
     placeholder."""
     leader = MEMBERS.leader()
     follower = MEMBERS.others(leader)[0]
-    root, watch = leader.console(), follower.watch(
-        leader.login('brief', issue('brief'))
+    root, watch = leader.console(), access.open_watch(
+        follower, leader.login('brief', issue('brief'))
     )
-    with follower.lagging():
+    with access.lagging(follower):
         root.ask(
             "ALTER USER brief NOLOGIN; ALTER USER brief LOGIN; PUT 'k' 'secret'"
         )
@@ -338,7 +338,7 @@ def test_durability(old):
     snapshot = FIRST.save(None)
     MEMBERS.stop()
     restored = (
-        cluster.Cluster(1, kind=access.Member, args=ARGS)[0]
+        claviger.Cluster(1, console=True, points=[claviger.HOLD], args=ARGS)[0]
         .restore(snapshot)
         .start()
     )
@@ -364,7 +364,9 @@ ARGS = [
     '--hba-file=' + write('hba', RULES.format(SERVICE.url)),
     '--module-timeout=60000',
 ]
-MEMBERS = cluster.Cluster(3, kind=access.Member, args=ARGS).start()
+MEMBERS = claviger.Cluster(
+    3, console=True, points=[claviger.HOLD], args=ARGS
+).start()
 FIRST = MEMBERS[0]
 TAP.like(
     FIRST.ask('ALTER USER root NOLOGIN FORCE'),

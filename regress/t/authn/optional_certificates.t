@@ -6,11 +6,9 @@ import os
 import time
 
 import claviger
-from claviger import error_of, run, wait_until
+from claviger import Cluster, error_of, run, wait_until
 from claviger.auth import certs
 from claviger.auth.jwts import sign_rs256, url64
-from claviger.client.rpc import call
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -93,7 +91,7 @@ def connect(member, certificate=None, token=None):
 
 
 def text_of(client, method, **fields):
-    error = error_of(lambda: call(client, method, **fields))
+    error = error_of(lambda: client.call(method, **fields))
     return error and error[1]
 
 
@@ -175,24 +173,23 @@ def start():
 
 def enable_auth(cluster):
     root = connect(cluster[0], 'root')
-    call(root, 'Auth/RoleAdd', name='app')
-    call(
-        root,
+    root.call('Auth/RoleAdd', name='app')
+    root.call(
         'Auth/RoleGrantPermission',
         name='app',
         perm={'permType': 'READWRITE', 'key': b'k'},
     )
     for user in 'root', 'web', 'alice', 'bob', 'carol', 'dave':
-        call(root, 'Auth/UserAdd', name=user, password='pw')
+        root.call('Auth/UserAdd', name=user, password='pw')
         for role in ['root'] if user == 'root' else ['app', 'clav_console']:
-            call(root, 'Auth/UserGrantRole', user=user, role=role)
-    call(root, 'Auth/AuthEnable')
+            root.call('Auth/UserGrantRole', user=user, role=role)
+    root.call('Auth/AuthEnable')
     catch_up(cluster)
 
 
 def catch_up(cluster):
     for member in cluster:
-        call(connect(member, 'root'), 'KV/Range', key=b'k')
+        connect(member, 'root').range(b'k')
 
 
 def test_closed_while_off(member, when):
@@ -282,12 +279,9 @@ def test_tokens(cluster):
     """A token of one connection is shown on others.  The first rule of dave is
     a module's, without clientcert."""
     tokens = {
-        user: call(
-            connect(cluster[0], user),
-            'Auth/Authenticate',
-            name=user,
-            password='pw',
-        ).token
+        user: connect(cluster[0], user)
+        .call('Auth/Authenticate', name=user, password='pw')
+        .token
         for user in ('carol', 'dave')
     }
     catch_up(cluster)
@@ -385,9 +379,9 @@ def test_handshake_and_pages(member):
 def log_in_alice(member):
     client = connect(member)
     client = client.with_token(
-        call(client, 'Auth/Authenticate', name='alice', password='pw').token
+        client.call('Auth/Authenticate', name='alice', password='pw').token
     )
-    call(client, 'KV/Put', key=b'k')
+    client.put(b'k')
     return client
 
 
@@ -426,11 +420,8 @@ def test_auth_disable(cluster):
     get all permissions."""
     clients = [log_in_alice(cluster[1]), connect(cluster[2])]
     text_of(clients[1], 'KV/Range', key=b'k')
-    call(
-        connect(cluster[0], 'root'),
-        'Auth/UserGrantRole',
-        user='alice',
-        role='root',
+    connect(cluster[0], 'root').call(
+        'Auth/UserGrantRole', user='alice', role='root'
     )
     TAP.equal(
         text_of(log_in_alice(cluster[0]), 'Auth/AuthDisable'),

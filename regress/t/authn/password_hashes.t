@@ -9,12 +9,9 @@ import subprocess
 import time
 
 import claviger
-from claviger import error_of
-from claviger.auth.access import Member
-from claviger.client import rpc
-from claviger.client.rpc import token_of
+from claviger import error_of, token_of, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import AU, E, token_works, wait_for
+from claviger.faults.injection import token_works
 
 TAP = claviger.Tap()
 IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -24,9 +21,7 @@ def set_hash(root, name, hashed):
     """What a tool does that moves users from etcd."""
     return error_of(
         lambda: root.call(
-            AU + 'UserChangePassword',
-            E.AuthUserChangePasswordRequest(name=name, hashedPassword=hashed),
-            E.AuthUserChangePasswordResponse,
+            'Auth/UserChangePassword', name=name, hashedPassword=hashed
         )
     )
 
@@ -35,7 +30,7 @@ def hash_of(server, name):
     """As an administrator finds it in a snapshot."""
     lines = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'clav_dump'),
+            claviger.program('clav_dump'),
             '--endpoint',
             server.url,
             '--user',
@@ -66,8 +61,8 @@ def check_rotation(server):
         for p in passwords
     ]
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    change = lambda password: rpc.auth(
-        root, 'UserChangePassword', name='alice', password=password
+    change = lambda password: root.call(
+        'Auth/UserChangePassword', name='alice', password=password
     )
     configure(server, 'password_grace = 3600;\n')
     change('second')
@@ -93,9 +88,9 @@ def check_rotation(server):
         [True, True],
         'the grace period of a password survives a restart',
     )
-    Member.set_clock(server, 3601)
+    server.set_clock(3601)
     TAP.ok(
-        wait_for(lambda: log_in('second', 'third') == [False, True]),
+        wait_until(lambda: log_in('second', 'third') == [False, True]),
         'the previous password expires after password_grace',
     )
     root.close()
@@ -123,19 +118,19 @@ def cost_of_hash(server, root, name):
     # as clock_getcpuclockid() computes it
     clock = ~claviger.auxiliary(server, 'authentica') << 3 | 2
     before = time.clock_gettime(clock)
-    rpc.auth(root, 'UserChangePassword', name=name, password='expensive')
+    root.call('Auth/UserChangePassword', name=name, password='expensive')
     return time.clock_gettime(clock) - before
 
 
 def check_times(server):
     """A cheap old hash does not tell that its user exists."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    rpc.auth(root, 'UserAdd', name='bob', password='bob')
+    root.call('Auth/UserAdd', name='bob', password='bob')
     configure(server, 'argon2_iterations = 1000;\n')
 
     time_of(server, 'nobody')
     cost = min(cost_of_hash(server, root, 'bob') for _ in range(2))
-    rpc.auth(root, 'UserDelete', name='bob')
+    root.call('Auth/UserDelete', name='bob')
     root.close()
     seconds = time_of(server, 'alice'), time_of(server, 'nobody')
     TAP.ok(
@@ -193,7 +188,7 @@ def check_first_guess(server):
 
 def main():
     server = claviger.Server(args=['--argon2-memory=64'])
-    Member.set_clock(server, 0)
+    server.set_clock(0)
     server.start()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 1;\n')
@@ -227,7 +222,7 @@ def main():
     )
     first = token_of(server, 'alice', 'from etcd')
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: hash_of(server, 'alice').startswith(
                 '$argon2id$v=19$m=64,t=1,p=1$'
             )
@@ -246,9 +241,9 @@ def main():
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 3;\n')
     os.kill(server.process.pid, signal.SIGHUP)
-    wait_for(lambda: 'reloaded' in claviger.log_since(server, position))
+    wait_until(lambda: 'reloaded' in server.log_since(position))
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: token_of(server, 'alice', 'from etcd')
             and hash_of(server, 'alice').startswith(
                 '$argon2id$v=19$m=64,t=3,p=1$'

@@ -6,10 +6,8 @@ import json
 import os
 
 import claviger
-from claviger.auth import access
+from claviger import Cluster, write
 from claviger.client import httpconn
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 TOKENS = {user: os.urandom(32).hex() for user in ('ann', 'bob', 'dave')}
@@ -80,7 +78,7 @@ rules = [
 ]
 rules += ['host all 127.0.0.1 password\n', 'local all password\n']
 cluster = Cluster(
-    1, kind=access.Member, args=['--hba-file=' + write('hba', ''.join(rules))]
+    1, console=True, args=['--hba-file=' + write('hba', ''.join(rules))]
 ).start()
 cluster[0].console().ask(
     ''.join('CREATE USER %s IN ROLE root;' % user for user in TOKENS)

@@ -15,6 +15,7 @@ import grpc
 import claviger
 from claviger import error_of
 from claviger.auth import certs
+from claviger.client import watch
 
 TAP = claviger.Tap()
 
@@ -39,11 +40,11 @@ def reload(server):
     server.process.send_signal(signal.SIGHUP)
     if not claviger.wait_until(
         lambda: re.search(
-            'settings (not )?reloaded', claviger.log_since(server, position)
+            'settings (not )?reloaded', server.log_since(position)
         )
     ):
-        raise RuntimeError('no reload: ' + claviger.log_since(server, position))
-    return claviger.log_since(server, position)
+        raise RuntimeError('no reload: ' + server.log_since(position))
+    return server.log_since(position)
 
 
 def openers(record, position):
@@ -74,7 +75,7 @@ def main():
                 '--log-outputs',
                 'stderr,' + at('log'),
             ],
-            tls=True,
+            scheme='https',
             env={
                 'LD_PRELOAD': os.path.join(
                     claviger.BUILDDIR, 'fault', 'opens.so'
@@ -83,8 +84,7 @@ def main():
             },
         ).start()
         alice, bob = (
-            claviger.Watcher(server, directory, name)
-            for name in ('alice', 'bob')
+            watch.Watcher(server, directory, name) for name in ('alice', 'bob')
         )
 
         position = os.path.getsize(at('opens'))

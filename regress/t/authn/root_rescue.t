@@ -5,17 +5,15 @@ import os
 import subprocess
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import auth, put, token_of
+from claviger import error_of, token_of, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 
 
 def rescue(directory, password):
     run = subprocess.run(
-        [os.path.join(claviger.BINDIR, 'clav_ctl'), 'rescue', '-D', directory],
+        [claviger.program('clav_ctl'), 'rescue', '-D', directory],
         input=password + '\n',
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -34,7 +32,7 @@ def rescues(audit):
 
 
 def main():
-    audit = os.path.join(claviger._tmp, 'audit')
+    audit = claviger.path('audit')
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS
         + [
@@ -73,23 +71,23 @@ def main():
     position = os.path.getsize(server.log)
     server.start()
     TAP.ok(
-        wait_for(lambda: log_in(server, 'root', 'new')),
+        wait_until(lambda: log_in(server, 'root', 'new')),
         'root logs in with the new password after a rescue',
     )
     TAP.ok(
-        wait_for(lambda: not os.path.exists(file)),
+        wait_until(lambda: not os.path.exists(file)),
         'the server removes the rescue file after applying it',
     )
     TAP.ok(
         'root has a new password: clav_ctl rescue, uid %d' % os.getuid()
-        in claviger.log_since(server, position),
+        in server.log_since(position),
         'the log records the rescue and the uid that requested it',
-        claviger.log_since(server, position),
+        server.log_since(position),
     )
     TAP.equal(
         [
             (e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name'])
-            for e in wait_for(lambda: rescues(audit))
+            for e in wait_until(lambda: rescues(audit))
         ],
         [('auth', 'root', True)],
         'the audit log records the rescue and the uid that requested it',
@@ -101,25 +99,25 @@ def main():
     )
     root = claviger.Client(server, token=token_of(server, 'root', 'new'))
     TAP.equal(
-        error_of(lambda: put(root, b'z', b'1')),
+        error_of(lambda: root.put(b'z', b'1')),
         None,
         'root can write any key after a rescue',
     )
 
     # without authentication even root may be gone, or a user like others
-    auth(root, 'AuthDisable')
-    auth(root, 'UserDelete', name='root')
+    root.call('Auth/AuthDisable')
+    root.call('Auth/UserDelete', name='root')
     root.close()
     server.stop()
     rescue(server.data, 'newer')
     server.start()
     TAP.ok(
-        wait_for(lambda: not os.path.exists(file)),
+        wait_until(lambda: not os.path.exists(file)),
         'a rescue is applied even if the user root was deleted',
     )
     client = claviger.Client(server)
     TAP.equal(
-        error_of(lambda: auth(client, 'AuthEnable')),
+        error_of(lambda: client.call('Auth/AuthEnable')),
         None,
         'a rescue recreates the user root with the role root',
     )
@@ -135,9 +133,8 @@ def main():
     position = os.path.getsize(server.log)
     server.start()
     TAP.ok(
-        wait_for(
-            lambda: 'run clav_ctl rescue again'
-            in claviger.log_since(server, position)
+        wait_until(
+            lambda: 'run clav_ctl rescue again' in server.log_since(position)
         )
         and log_in(server, 'root', 'newer'),
         'a malformed rescue file is reported and changes nothing',

@@ -2,13 +2,12 @@
 # check-long: no asan
 """Sandboxed modules and the tools find the system's CAs where each family of
 distributions keeps them."""
-import os
 import subprocess
 
 import claviger
+from claviger import path
 from claviger.auth import webservice
 from claviger.auth.modulehost import try_module
-from claviger.harness.scratch import path
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
@@ -57,7 +56,7 @@ def results():
     )
     bench = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'clav_bench'),
+            claviger.program('clav_bench'),
             '--endpoint',
             server.url,
             '--op',
@@ -77,7 +76,7 @@ service = webservice.Service(
 )
 server = claviger.Server(
     ['--cert-file', path('server.pem'), '--key-file', path('server.key')],
-    tls=True,
+    scheme='https',
 ).start()
 for name, layout in LAYOUTS.items():
     for ca, is_trusted in ('ca.pem', True), ('impostor.pem', False):

@@ -22,23 +22,30 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, metric, reload
-from claviger.auth.access import Member, fingerprint
+from claviger import (
+    Cluster,
+    Stream,
+    error_of,
+    metric,
+    pb,
+    reload,
+    token_of,
+    wait_until,
+    write,
+)
+from claviger.auth import access
+from claviger.auth.access import fingerprint
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import url64 as b64
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
-from claviger.client.rpc import auth, get, put, token_of
-from claviger.client.watch import Stream
 from claviger.faults import injection
-from claviger.faults.injection import KV, UNAUTHENTICATED, E, wait_for
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
+from claviger.faults.injection import UNAUTHENTICATED
 
 TAP = claviger.Tap()
 os.environ['CLAVIGER_MEMORY_ENCRYPTION'] = 'false'
 SHORT = 0.3  # the deadline of a write that must wait
-KEY_FILE = os.path.join(claviger._tmp, 'key')
+KEY_FILE = claviger.path('key')
 KEY, OTHER_KEY = 'k' * 32, 'o' * 32
 JWT = ['--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + KEY_FILE]
 RULES = 'local all password\nhost +barred all reject\n%shost all all password\n'
@@ -46,14 +53,14 @@ VERIFICATIONS = 'claviger_jwt_verifications_total'
 
 
 def authenticator(server):
-    return wait_for(lambda: claviger.auxiliary(server, 'authentica'))
+    return wait_until(lambda: claviger.auxiliary(server, 'authentica'))
 
 
 @contextlib.contextmanager
 def stopped(server):
     pid = authenticator(server)
     os.kill(pid, signal.SIGSTOP)
-    wait_for(lambda: injection.is_stopped(pid))
+    wait_until(lambda: claviger.is_stopped(pid))
     try:
         yield pid
     finally:
@@ -71,7 +78,9 @@ def on_new_connection(server, token, request):
 
 def read(server, token, timeout=60, **more):
     return on_new_connection(
-        server, token, lambda client: get(client, b'a', timeout, **more)
+        server,
+        token,
+        lambda client: client.range(b'a', timeout=timeout, **more),
     )
 
 
@@ -80,13 +89,17 @@ def is_served(server, token, serializable=False):
     no authenticator?"""
     with contextlib.closing(Connection(server.port)) as connection:
         call = Call(
-            connection, KV + 'Range', token, key=b'a', serializable=serializable
+            connection,
+            'etcdserverpb.KV/Range',
+            token,
+            key=b'a',
+            serializable=serializable,
         )
-        if isinstance(server, Member) and not serializable:
+        if server.cluster is not None and not serializable:
             # a follower asks the leader before it serves a read, and also
             # before it refuses one
             with contextlib.suppress(Failed):
-                Call(connection, KV + 'Range', key=b'a').next()
+                Call(connection, 'etcdserverpb.KV/Range', key=b'a').next()
         catch_up(connection)
         return bool(call.data)
 
@@ -94,13 +107,11 @@ def is_served(server, token, serializable=False):
 def wait_past(moment):
     """For a timer of the server whose expiry has no effect that could be
     polled."""
-    assert wait_for(lambda: time.monotonic() > moment)
+    assert wait_until(lambda: time.monotonic() > moment)
 
 
 def txn(client, operation, timeout=60):
-    return client.call(
-        KV + 'Txn', E.TxnRequest(success=[operation]), E.TxnResponse, timeout
-    )
+    return client.call('KV/Txn', success=[operation], timeout=timeout)
 
 
 def sign(claims, seconds=3600, key=KEY):
@@ -114,31 +125,28 @@ def sign(claims, seconds=3600, key=KEY):
 
 
 def make_key(name):
-    path = os.path.join(claviger._tmp, name)
+    path = claviger.path(name)
     write(path, openssl('genpkey', '-algorithm', 'ED25519').decode())
     return path
 
 
 def start(*args, env=None):
     """The server, and a connection of root that has its session authorization."""
-    server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=env)
+    server = claviger.Server(
+        args=list(args) + claviger.CHEAP_LOGINS, env=env, console=True, clock=0
+    )
     server.rules = os.path.join(server.dir, 'rules')
-    server.console = os.path.join(server.dir, '.s.PGSQL.5432')
     write(server.rules, RULES % '')
-    server.args += [
-        '--hba-file=' + server.rules,
-        '--listen-console=unix://' + server.console,
-    ]
-    Member.set_clock(server, 0)
+    server.args += ['--hba-file=' + server.rules]
     injection.set_up_auth(server.start())
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    auth(root, 'RoleAdd', name='barred')
+    root.call('Auth/RoleAdd', name='barred')
     return server, root
 
 
 def add_user(server, root, name):
-    auth(root, 'UserAdd', name=name, password=name)
-    auth(root, 'UserGrantRole', user=name, role='r')
+    root.call('Auth/UserAdd', name=name, password=name)
+    root.call('Auth/UserGrantRole', user=name, role='r')
     return token_of(server, name, name)
 
 
@@ -150,7 +158,7 @@ def watch(server, token):
 
 
 def has_ended(stream):
-    return wait_for(
+    return wait_until(
         lambda: stream.is_over.is_set()
         or (not stream.answers.empty() and stream.get().canceled),
         20,
@@ -162,15 +170,15 @@ def crowded_watch(server, user):
     client = claviger.Client(server, token=token_of(server, user, user))
     stream = Stream(client)
     assert not stream.create(key=b'a').canceled
-    put(client, b'a', b'')
+    client.put(b'a', b'')
     for token in {token_of(server, user, user) for _ in range(40)}:
-        put(client.with_token(token), b'a', b'')
+        client.with_token(token).put(b'a', b'')
     return stream
 
 
 def goes_on(stream, root):
-    revision = put(root, b'a', b'')
-    return wait_for(
+    revision = root.put(b'a', b'').header.revision
+    return wait_until(
         lambda: not stream.answers.empty()
         and any(
             event.kv.mod_revision == revision for event in stream.get().events
@@ -185,7 +193,7 @@ def check_reads(kind, server, root):
     hits = metric(server, 'claviger_token_cache_hits_total')
     with stopped(server):
         TAP.equal(
-            error_of(lambda: get(alice, b'a')),
+            error_of(lambda: alice.range(b'a')),
             None,
             kind
             + ': a Range on a new connection is served while the authenticator is stopped',
@@ -195,7 +203,7 @@ def check_reads(kind, server, root):
                 server,
                 token,
                 lambda c: txn(
-                    c, E.RequestOp(request_range=E.RangeRequest(key=b'a'))
+                    c, pb.RequestOp(request_range=pb.RangeRequest(key=b'a'))
                 ),
             ),
             None,
@@ -203,7 +211,7 @@ def check_reads(kind, server, root):
             + ': a read-only Txn is served while the authenticator is stopped',
         )
         stream = watch(server, token)
-        put(root, b'a', b'event')
+        root.put(b'a', b'event')
         TAP.equal(
             stream.get().events[0].kv.value,
             b'event',
@@ -216,11 +224,11 @@ def check_reads(kind, server, root):
             kind + ': token cache hits are counted in the metrics',
         )
         TAP.equal(
-            error_of(lambda: get(alice, b'z'))[0],
+            error_of(lambda: alice.range(b'z'))[0],
             grpc.StatusCode.PERMISSION_DENIED,
             kind + ': permissions are enforced for a token from the cache',
         )
-        assert wait_for(lambda: is_served(server, token))
+        assert wait_until(lambda: is_served(server, token))
         TAP.ok(
             not is_served(
                 server,
@@ -229,10 +237,12 @@ def check_reads(kind, server, root):
             kind + ': an altered token is not served from the cache',
         )
         writes = [
-            lambda: put(alice, b'a', b'early', SHORT),
+            lambda: alice.put(b'a', b'early', timeout=SHORT).header.revision,
             lambda: txn(
                 alice,
-                E.RequestOp(request_put=E.PutRequest(key=b'a', value=b'early')),
+                pb.RequestOp(
+                    request_put=pb.PutRequest(key=b'a', value=b'early')
+                ),
                 SHORT,
             ),
         ]
@@ -248,7 +258,7 @@ def check_reads(kind, server, root):
             errors,
         )
     TAP.equal(
-        error_of(lambda: put(alice, b'a', b'late')),
+        error_of(lambda: alice.put(b'a', b'late')),
         None,
         kind + ': writes succeed once the authenticator continues',
     )
@@ -259,9 +269,11 @@ def check_reads(kind, server, root):
         kind
         + ': a watch opened from the cache continues after the authenticator does',
     )
-    session = console.Client(server, 'root', 'root', server.console)
+    session = console.Client(server, 'root', 'root', server.socket_path)
     TAP.ok(
-        wait_for(lambda: session.error('SUGGEST ROLE FOR USER reader') is None),
+        wait_until(
+            lambda: session.error('SUGGEST ROLE FOR USER reader') is None
+        ),
         kind + ': reads served from the cache reach the usage record',
     )
     stream.close()
@@ -297,24 +309,23 @@ def check_end(what, server, token, change, ends_watch=True):
 
 def check_ends(kind, server, root):
     def add_again():
-        auth(root, 'UserDelete', name='twice')
-        auth(
-            root,
-            'UserAdd',
+        root.call('Auth/UserDelete', name='twice')
+        root.call(
+            'Auth/UserAdd',
             name='twice',
-            options=injection.A.UserAddOptions(no_password=True),
+            options=claviger.authpb.UserAddOptions(no_password=True),
         )
-        auth(root, 'UserGrantRole', user='twice', role='r')
+        root.call('Auth/UserGrantRole', user='twice', role='r')
 
     def reject():
         write(server.rules, RULES % 'host rejected 127.0.0.1/32 reject\n')
         reload(server)
 
     changes = {
-        'deleted': lambda: auth(root, 'UserDelete', name='deleted'),
+        'deleted': lambda: root.call('Auth/UserDelete', name='deleted'),
         'twice': add_again,
-        'promoted': lambda: auth(
-            root, 'UserGrantRole', user='promoted', role='barred'
+        'promoted': lambda: root.call(
+            'Auth/UserGrantRole', user='promoted', role='barred'
         ),
         'rejected': reject,
     }
@@ -334,7 +345,7 @@ def check_death(kind, server, root):
     with stopped(server) as pid:
         stream = watch(server, token)
         os.kill(pid, signal.SIGKILL)
-    wait_for(lambda: authenticator(server) != pid)
+    wait_until(lambda: authenticator(server) != pid)
     TAP.equal(
         read(server, token),
         None,
@@ -357,11 +368,11 @@ def check_simple():
     check_death('simple', server, root)
 
     def off_and_on():
-        auth(root, 'AuthDisable')
-        auth(root, 'AuthEnable')
+        root.call('Auth/AuthDisable')
+        root.call('Auth/AuthEnable')
 
     # after the reload, root needs a new session authorization
-    put(root, b'a', b'')
+    root.put(b'a', b'')
     check_end(
         'auth is disabled and enabled',
         server,
@@ -375,7 +386,7 @@ def check_idle_time():
     ttl = 3
     # the server adds the interval at which uses are reported
     lifetime = ttl * 9 / 8 + 0.05
-    points = injection.Points([('backend-awaits-reply', 'stop')])
+    points = claviger.Points([('backend-awaits-reply', 'stop')])
     server, _ = start('--auth-token-ttl=%d' % ttl, env=points.env())
     for _ in range(10):
         last, longest = time.monotonic(), 0
@@ -411,7 +422,7 @@ def check_idle_time():
         with stopped(server):
             points.arm('backend-awaits-reply', 'stop')
             read(server, used, 1)
-            waiting = wait_for(
+            waiting = wait_until(
                 lambda: [
                     p.pid
                     for p in claviger.processes(server)
@@ -442,7 +453,7 @@ def check_idle_time():
 
 
 def check_jwt():
-    points = injection.Points([('tokencache-writing', 'stop')])
+    points = claviger.Points([('tokencache-writing', 'stop')])
     server, root = start(*JWT, env=points.env())
     claims = json.loads(
         base64.urlsafe_b64decode(
@@ -453,7 +464,9 @@ def check_jwt():
     token = sign(claims)
     errors = {read(server, token) for _ in range(20)}
     errors |= {
-        on_new_connection(server, token, lambda c: put(c, b'a', b''))
+        on_new_connection(
+            server, token, lambda c: c.put(b'a', b'').header.revision
+        )
         for _ in range(5)
     }
     TAP.equal(
@@ -469,10 +482,10 @@ def check_jwt():
         'a JWT expires',
         server,
         brief,
-        lambda: Member.set_clock(server, 600),
+        lambda: server.set_clock(600),
         ends_watch=False,
     )
-    Member.set_clock(server, 0)
+    server.set_clock(0)
     future = sign(dict(claims, revision=10**6))
     read(server, future)
     with stopped(server):
@@ -484,8 +497,10 @@ def check_jwt():
     half = sign(claims, 4000)
     pid = authenticator(server)
     points.arm('tokencache-writing', 'stop')
-    first = Call(Connection(server.port), KV + 'Range', half, key=b'a')
-    is_writing = wait_for(lambda: injection.is_stopped(pid))
+    first = Call(
+        Connection(server.port), 'etcdserverpb.KV/Range', half, key=b'a'
+    )
+    is_writing = wait_until(lambda: claviger.is_stopped(pid))
     catch_up(first.connection)
     TAP.ok(
         is_writing and not first.data and not is_served(server, half),
@@ -498,7 +513,7 @@ def check_jwt():
     )
     write(KEY_FILE, OTHER_KEY)
     os.kill(pid, signal.SIGKILL)
-    wait_for(lambda: authenticator(server) != pid)
+    wait_until(lambda: authenticator(server) != pid)
     TAP.equal(
         [
             read(server, sign(claims, key=OTHER_KEY)),
@@ -537,7 +552,7 @@ def check_late_reply():
             assert more
             data += more
 
-    jwks = os.path.join(claviger._tmp, 'jwks')
+    jwks = claviger.path('jwks')
 
     def publish(key):
         public = openssl('pkey', '-in', key, '-pubout', '-outform', 'DER')[-32:]
@@ -575,28 +590,28 @@ def check_late_reply():
         ),
     )
     reload(server)
-    wait_for(lambda: read(server, token) is None)
+    wait_until(lambda: read(server, token) is None)
 
     raw, frames = injection.Raw(server, token), []
     send, raw._send = raw._send, frames.append
     for raw.token in [token] + ['junk%d' % i for i in range(32)] + [token]:
-        last = raw.send(KV + 'Range', E.RangeRequest(key=b'b'))
+        last = raw.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'b'))
     frames.append(raw._frame(3, 0, last, struct.pack('>I', 8)))
     raw._send = send
     send(b''.join(frames))
     assert raw.wait(last - 2)
-    create = E.WatchCreateRequest(
-        key=b'a', start_revision=put(root, b'a', b'EVENT')
+    create = pb.WatchCreateRequest(
+        key=b'a', start_revision=root.put(b'a', b'EVENT').header.revision
     )
     raw.send(
         'etcdserverpb.Watch/Watch',
-        E.WatchRequest(create_request=create),
+        pb.WatchRequest(create_request=create),
         ends=False,
     )
     receive_until(b'EVENT')
     publish(make_key('next issuer'))
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: metric(server, 'etcd_debugging_mvcc_watch_stream_total')
             == 0,
             20,
@@ -615,10 +630,10 @@ def check_doubt():
     late, token = Connection(server.port), token_of(
         server, 'rejected', 'rejected'
     )
-    Call(late, KV + 'Put', token, key=b'a').next()
+    Call(late, 'etcdserverpb.KV/Put', token, key=b'a').next()
     with stopped(server):
-        auth(root, 'UserGrantRole', user='promoted', role='barred')
-        secret = put(root, b'a', b'secret')
+        root.call('Auth/UserGrantRole', user='promoted', role='barred')
+        secret = root.put(b'a', b'secret').header.revision
         TAP.ok(
             goes_on(streams['other'], root),
             'a new role of one user does not delay the watch of another',
@@ -675,27 +690,27 @@ def check_removed_key():
     def restart():
         pid = authenticator(server)
         os.kill(pid, signal.SIGKILL)
-        wait_for(lambda: authenticator(server) != pid)
+        wait_until(lambda: authenticator(server) != pid)
 
     def log_in():
-        wait_for(
+        wait_until(
             lambda: error_of(lambda: token_of(server, 'root', 'root')) is None
         )
         return claviger.Client(server, token=token_of(server, 'root', 'root'))
 
     def check(what, keep, remove, take_over):
         client = log_in()
-        put(client, b'a', b'')
+        client.put(b'a', b'')
         streams = [watch(server, client.token)]
         # tokens of the same user and second are equal, unless the auth revision
         # differs
         other = claviger.Client(server, token=client.token)
         streams.append(Stream(other))
         streams[1].create(key=b'a')
-        put(other, b'b', b'')
+        other.put(b'b', b'')
         for i in range(40):
-            auth(client, 'RoleAdd', name='%s %d' % (what, i))
-            put(other.with_token(token_of(server, 'root', 'root')), b'b', b'')
+            client.call('Auth/RoleAdd', name='%s %d' % (what, i))
+            other.with_token(token_of(server, 'root', 'root')).put(b'b', b'')
         keep()
         take_over()
         log_in()
@@ -707,7 +722,7 @@ def check_removed_key():
         take_over()
         log_in()
         TAP.equal(
-            error_of(lambda: auth(client, 'RoleAdd', name=what)),
+            error_of(lambda: client.call('Auth/RoleAdd', name=what)),
             UNAUTHENTICATED,
             what + ': an open connection cannot use the token of a removed key',
         )
@@ -742,7 +757,7 @@ def check_refused_use():
     token = token_of(server, 'alice', 'alice')
     write(server.rules, RULES % 'host alice all reject\n')
     reload(server)
-    assert wait_for(lambda: read(server, token))
+    assert wait_until(lambda: read(server, token))
     end = time.monotonic() + 5
     while time.monotonic() < end:
         read(server, token)
@@ -759,17 +774,17 @@ def check_refused_use():
 
 def check_reload_at_start(point):
     """A new authenticator has the rules and settings of its fork."""
-    points = injection.Points([(point, 'stop')])
+    points = claviger.Points([(point, 'stop')])
     server, root = start(env=points.env())
     token = add_user(server, root, 'bob')
     client = claviger.Client(server, token=token)
-    put(client, b'a', b'')
+    client.put(b'a', b'')
     stream = Stream(client)
     assert not stream.create(key=b'a').canceled
     old = authenticator(server)
     points.arm(point, 'stop')
     os.kill(old, signal.SIGKILL)
-    new = wait_for(
+    new = wait_until(
         lambda: [
             process.pid
             for process in claviger.processes(server)
@@ -798,7 +813,7 @@ def check_missed_reload():
     write(server.rules, 'local all password\nhost all all password\n')
     reload(server)
     bob = claviger.Client(server, token=add_user(server, root, 'bob'))
-    put(bob, b'a', b'')
+    bob.put(b'a', b'')
     with stopped(server) as pid:
         write(
             server.rules,
@@ -806,15 +821,17 @@ def check_missed_reload():
         )
         reload(server)
         os.kill(pid, signal.SIGKILL)
-    wait_for(lambda: authenticator(server) != pid)
+    wait_until(lambda: authenticator(server) != pid)
     # the successor has begun when a login succeeds
-    wait_for(lambda: error_of(lambda: token_of(server, 'root', 'root')) is None)
+    wait_until(
+        lambda: error_of(lambda: token_of(server, 'root', 'root')) is None
+    )
     TAP.ok(
-        error_of(lambda: put(bob, b'a', b'late')),
+        error_of(lambda: bob.put(b'a', b'late')),
         'a restarted authenticator applies a reload that its predecessor missed',
     )
     TAP.equal(
-        error_of(lambda: put(root, b'a', b'')),
+        error_of(lambda: root.put(b'a', b'')),
         None,
         'other tokens keep working after a missed reload is applied',
     )
@@ -824,10 +841,10 @@ def check_missed_reload():
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
-    wait_for(lambda: len(claviger.backends(server)) <= 1)
+    wait_until(lambda: len(claviger.backends(server)) <= 1)
     with stopped(server):
         clients = [claviger.Client(server, token=token) for _ in range(3)]
-        errors = [error_of(lambda: get(client, b'a')) for client in clients]
+        errors = [error_of(lambda: client.range(b'a')) for client in clients]
     TAP.ok(
         errors[:2] == [None, None] and 'too many connections' in str(errors[2]),
         'a token cache hit does not bypass max_connections_per_user',
@@ -846,22 +863,22 @@ def check_closed_connection():
         for logs_in in (True, False):
             others = claviger.backends(server)
             client = claviger.Client(server, token=token)
-            get(client, b'a')
+            client.range(b'a')
             pids += claviger.backends(server) - others
             if logs_in:
                 login = client.channel.unary_unary(
                     '/etcdserverpb.Auth/Authenticate'
                 ).future(
-                    E.AuthenticateRequest(
+                    pb.AuthenticateRequest(
                         name='alice', password='alice'
                     ).SerializeToString()
                 )
                 # the backend has the login when it has responded to a later
                 # request
-                get(client, b'a')
+                client.range(b'a')
                 login.cancel()
             client.close()
-        wait_for(lambda: pids[1] not in claviger.children(server))
+        wait_until(lambda: pids[1] not in claviger.children(server))
         TAP.ok(
             pids[0] in claviger.children(server),
             'a closed connection frees its slot sooner after a cache hit than with a pending login',
@@ -881,18 +898,16 @@ def check_backlog():
 
     def alternate():
         for i in range(300):
-            client.with_token(tokens[i % 2]).call(
-                KV + 'Txn', ranges, E.TxnResponse
-            )
+            client.with_token(tokens[i % 2]).call('KV/Txn', ranges)
 
     def give_up():
-        call = client.channel.unary_unary('/' + KV + 'Range')
+        call = client.channel.unary_unary('/' + 'etcdserverpb.KV/' + 'Range')
         for _ in range(60):
             futures = [
                 call.future(b'\n\1a', metadata=[('token', 'x' * 7000)])
                 for _ in range(10)
             ]
-            get(client, b'a')
+            client.range(b'a')
             for future in futures:
                 future.cancel()
 
@@ -905,9 +920,9 @@ def check_backlog():
     # these names share an entry in note_usage(), so all their keys are new each
     # time
     tokens = [add_user(server, root, name) for name in ('ua', 'ui')]
-    ranges = E.TxnRequest(
+    ranges = pb.TxnRequest(
         success=[
-            E.RequestOp(request_range=E.RangeRequest(key=b'a%02d' % i))
+            pb.RequestOp(request_range=pb.RangeRequest(key=b'a%02d' % i))
             for i in range(32)
         ]
     )
@@ -915,9 +930,9 @@ def check_backlog():
         others = claviger.backends(server)
         client = claviger.Client(server, token=tokens[0])
         for token in tokens if kind == 'accepted' else ():
-            put(client.with_token(token), b'a', b'')
+            client.with_token(token).put(b'a', b'')
         with stopped(server):
-            get(client, b'a')
+            client.range(b'a')
             (pid,) = claviger.backends(server) - others
             grown = growth_kb(alternate)
             TAP.ok(
@@ -932,7 +947,7 @@ def check_backlog():
                 grown,
             )
         TAP.equal(
-            error_of(lambda: put(client, b'a', b'')),
+            error_of(lambda: client.put(b'a', b'')),
             None,
             'a connection still works after the authenticator was stopped under load',
         )
@@ -943,9 +958,7 @@ def check_backlog():
 def check_audit():
     """An event names its user only after the authenticator has accepted the
     token."""
-    server, _ = start(
-        '--modules', 'naughty events=' + os.path.join(claviger._tmp, 'events')
-    )
+    server, _ = start('--modules', 'naughty events=' + claviger.path('events'))
     token = token_of(server, 'alice', 'alice')
     with stopped(server):
         TAP.ok(
@@ -956,20 +969,18 @@ def check_audit():
 
 
 def check_audited_logins():
-    path = os.path.join(claviger._tmp, 'logins')
+    path = claviger.path('logins')
     server, root = start(
         *JWT,
         '--modules=audit_log only=logins file=' + path,
         '--audit-required=true',
     )
-    get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')
+    claviger.Client(server, token=token_of(server, 'alice', 'alice')).range(
+        b'a'
+    )
     claims = {
         'username': 'alice',
-        'revision': root.call(
-            'etcdserverpb.Auth/AuthStatus',
-            E.AuthStatusRequest(),
-            E.AuthStatusResponse,
-        ).authRevision,
+        'revision': root.call('Auth/AuthStatus').authRevision,
     }
     key = make_key('issuer')
     write(key + '.pub', openssl('pkey', '-pubout', '-in', key).decode())
@@ -996,7 +1007,7 @@ def check_audited_logins():
         ),
     )
     for _ in range(2):
-        get(client, b'a')
+        client.range(b'a')
         reload(server)
     TAP.equal(
         [
@@ -1016,7 +1027,8 @@ def check_cluster(kind, args):
     cluster = Cluster(
         3,
         args + claviger.CHEAP_LOGINS + ['--auth-max-staleness=2'],
-        kind=Member,
+        console=True,
+        points=[claviger.HOLD],
     )
     cluster.start().enable_auth()
     leader, member = cluster.leader(), cluster.followers()[0]
@@ -1064,14 +1076,14 @@ def check_cluster(kind, args):
         )
     with stopped(member):
         last_probe = time.monotonic()
-        assert wait_for(lambda: is_served(member, tokens['cut']))
-        with member.lagging() as ask:
+        assert wait_until(lambda: is_served(member, tokens['cut']))
+        with access.lagging(member) as ask:
             leader.call('Auth/UserDelete', name='late')
             outcomes = ask(
                 {
-                    'read': lambda: get(
-                        claviger.Client(member, token=tokens['late']), b'a', 2
-                    )
+                    'read': lambda: claviger.Client(
+                        member, token=tokens['late']
+                    ).range(b'a', timeout=2)
                 }
             )
         TAP.ok(

@@ -5,9 +5,8 @@ import json
 import os
 
 import claviger
-from claviger.client import console, httpconn, web
-from claviger.harness.scratch import path, write
-from claviger.server.cluster import Cluster
+from claviger import Cluster, path, write
+from claviger.client import console, httpconn
 
 TAP = claviger.Tap()
 # of the password "secret"
@@ -60,87 +59,91 @@ JWKS = write(
 )
 
 
-class Member(web.Member):
+def configure(member):
     """The paths in the options of modules differ between the members."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        files = {
-            name: write(self.name + name, 'ann:%s\n' % HASH)
-            for name in ('one', 'two')
-        }
-        rules = [
-            '%s ann %s %s\n'
-            % (
-                'console' if 'web' in place else 'host',
-                ADDRESS[place],
-                method.format(jwks=JWKS, **files),
-            )
-            for place, (methods, _) in PLACES.items()
-            for method in methods
-        ]
-        rules += [
-            'host all 127.0.0.1 password\n',
-            'host all %s token\n' % ADDRESS['web module'],
-        ]
-        self.args += [
-            '--hba-file=' + write(self.name + 'hba', ''.join(rules)),
-            '--module-login-lifetime=0',
-        ]
-
-    def post(self, place, url, body, **fields):
-        """The response, or None if the request is refused."""
-        if 'web' in place:
-            fields.update(
-                {'Origin': self.web_url, 'Content-Type': 'application/json'}
-            )
-        status, text = httpconn.post(
-            self.web_port if 'web' in place else self.port,
-            url,
-            json.dumps(body),
+    files = {
+        name: write(member.name + name, 'ann:%s\n' % HASH)
+        for name in ('one', 'two')
+    }
+    rules = [
+        '%s ann %s %s\n'
+        % (
+            'console' if 'web' in place else 'host',
             ADDRESS[place],
-            **fields,
+            method.format(jwks=JWKS, **files),
         )
-        return json.loads(text) if status == 200 else None
+        for place, (methods, _) in PLACES.items()
+        for method in methods
+    ]
+    rules += [
+        'host all 127.0.0.1 password\n',
+        'host all %s token\n' % ADDRESS['web module'],
+    ]
+    member.args += [
+        '--hba-file=' + write(member.name + 'hba', ''.join(rules)),
+        '--module-login-lifetime=0',
+    ]
 
-    def token_from(self, place):
-        url, name = (
-            ('/login', 'user')
-            if 'web' in place
-            else ('/v3/auth/authenticate', 'name')
-        )
-        return self.post(place, url, {name: 'ann', 'password': 'secret'})[
-            'token'
-        ]
 
-    def accepts(self, place, token):
-        return (
-            self.post(
-                place,
-                '/login' if 'web' in place else '/v3/auth/user/list',
-                {},
-                Authorization=token,
-            )
-            is not None
+def post(member, place, url, body, **fields):
+    """The response, or None if the request is refused."""
+    if 'web' in place:
+        fields.update(
+            {'Origin': member.web_url, 'Content-Type': 'application/json'}
         )
+    status, text = httpconn.post(
+        member.web_port if 'web' in place else member.port,
+        url,
+        json.dumps(body),
+        ADDRESS[place],
+        **fields,
+    )
+    return json.loads(text) if status == 200 else None
+
+
+def token_from(member, place):
+    url, name = (
+        ('/login', 'user')
+        if 'web' in place
+        else ('/v3/auth/authenticate', 'name')
+    )
+    return post(member, place, url, {name: 'ann', 'password': 'secret'})[
+        'token'
+    ]
+
+
+def accepts(member, place, token):
+    return (
+        post(
+            member,
+            place,
+            '/login' if 'web' in place else '/v3/auth/user/list',
+            {},
+            Authorization=token,
+        )
+        is not None
+    )
 
 
 for provider in 'simple', 'jwt,sign-method=HS256,ttl=1h,priv-key=' + write(
     'key', 'k' * 32
 ):
     os.chmod(path('key'), 0o600)
-    cluster = Cluster(2, kind=Member, args=['--auth-token=' + provider]).start()
+    cluster = Cluster(2, ['--auth-token=' + provider], console=True, web=True)
+    for member in cluster:
+        configure(member)
+    cluster.start()
     console.Client(cluster[0]).ask(
         "CREATE USER ann PASSWORD 'secret' IN ROLE root"
     )
     cluster.enable_auth()
-    tokens = {place: cluster[0].token_from(place) for place in ALL}
+    tokens = {place: token_from(cluster[0], place) for place in ALL}
     for place, (_, accepted) in PLACES.items():
         TAP.equal(
             {
                 login
                 for login in ALL
-                if cluster[1].accepts(place, tokens[login])
+                if accepts(cluster[1], place, tokens[login])
             },
             accepted,
             '%s tokens: the rule "%s" at another member accepts only tokens from equivalent logins'

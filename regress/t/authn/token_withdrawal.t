@@ -7,12 +7,10 @@ import itertools
 import os
 
 import claviger
+from claviger import Cluster, path, write
 from claviger.auth import access
 from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
-from claviger.client import watch, web
-from claviger.client.rpc import call
-from claviger.harness.scratch import path, write
-from claviger.server.cluster import Cluster
+from claviger.client import web
 
 TAP = claviger.Tap()
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
@@ -22,18 +20,12 @@ HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Z
 OPAQUE = [os.urandom(32).hex() for _ in range(20)]
 
 
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.web_port = claviger.free_port()
-        self.args += ['--listen-web=http://127.0.0.1:%d' % self.web_port]
-
-    def log_out(self, token):
-        client = web.Client(self.web_port, token)
-        try:
-            return client.refusal('LOGOUT')
-        finally:
-            client.close()
+def log_out(member, token):
+    client = web.Client(member.web_port, token)
+    try:
+        return client.refusal('LOGOUT')
+    finally:
+        client.close()
 
 
 def fingerprint(token):
@@ -56,13 +48,14 @@ def respell(token):
 def new_cluster(size):
     return Cluster(
         size,
-        kind=Member,
+        console=True,
+        web=True,
         args=[
             '--auth-token=jwt,sign-method=ES256,ttl=1h,priv-key='
             + path('jwt.key'),
             '--hba-file=' + path('hba'),
             '--ident-file='
-            + write('ident', claviger.identity_map('clav_console')),
+            + write('ident', access.identity_map('clav_console')),
             '--token-max-per-user=2',
         ],
     )
@@ -90,7 +83,7 @@ WAYS = {
     'text': lambda member, token: member.ask(
         "REVOKE TOKEN SECRET '%s\n'" % token
     ),
-    'LOGOUT': Member.log_out,
+    'LOGOUT': log_out,
 }
 
 
@@ -99,7 +92,10 @@ def test_withdrawal(cluster, m1, m2, m3):
     withdrawn = []
     for kind, way in itertools.product(KINDS, WAYS):
         token, other = KINDS[kind](m1), KINDS[kind](m1)
-        watches = [m2.watch(respell(token)), m2.watch(other)]
+        watches = [
+            access.open_watch(m2, respell(token)),
+            access.open_watch(m2, other),
+        ]
         WAYS[way](m3, token)
         m1.put('k', 'later')
         TAP.equal(
@@ -142,7 +138,7 @@ def test_withdrawal(cluster, m1, m2, m3):
 
 def test_evicted(m1, m2):
     token = KINDS['simple'](m1)
-    watch = m2.watch(token)
+    watch = access.open_watch(m2, token)
     claviger.wait_until(
         lambda: KINDS['simple'](m1)
         and fingerprint(token)
@@ -161,7 +157,7 @@ def test_evicted(m1, m2):
         'REVOKE TOKEN warns about a fingerprint that the server does not know',
     )
     token = KINDS['JWT'](m2)
-    watch = m1.watch(token)
+    watch = access.open_watch(m1, token)
     session = m1.console()
     TAP.equal(
         (
@@ -176,12 +172,12 @@ def test_evicted(m1, m2):
 
 def test_retrying_watcher(member):
     client = claviger.Client(member, token='invalid')
-    streams = [watch.Stream(client) for _ in range(17)]
+    streams = [claviger.Stream(client) for _ in range(17)]
     reasons = {
         stream.create(key=b'k').cancel_reason.endswith('invalid auth token')
         for stream in streams[:-1]
     }
-    streams[-1].send(create_request=watch.E.WatchCreateRequest(key=b'k'))
+    streams[-1].send(create_request=claviger.pb.WatchCreateRequest(key=b'k'))
     TAP.equal(
         (reasons, streams[-1].ended()[1]),
         ({True}, 'etcdserver: invalid auth token'),
@@ -235,7 +231,7 @@ def test_account(member):
     client = claviger.Client(member, token=token)
     TAP.equal(
         (
-            outcome(lambda: call(client, 'KV/Range', key=b'k')),
+            outcome(lambda: client.range(b'k')),
             member.ask("SELECT name FROM accounts WHERE name = 'gone'"),
         ),
         (BAD_TOKEN, []),
@@ -250,7 +246,7 @@ def test_flood(cluster, member):
     member.console().ask(
         "ALTER USER ann PASSWORD 'new' RETAIN CURRENT PASSWORD"
     )
-    watch = member.watch(KINDS['simple'](member))
+    watch = access.open_watch(member, KINDS['simple'](member))
     client = web.Client(member.web_port)
     tokens = []
     for _ in range(LOGOUTS_KEPT + 2):
@@ -288,9 +284,7 @@ def test_histories(cluster, withdrawn, base):
     snapshot = m2.save(cluster.token)
     cluster.stop()
 
-    log = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_logdump'), '-D', m1.data
-    )[1]
+    log = claviger.tool('clav_logdump', '-D', m1.data)[1]
     TAP.is_empty(
         [token for token in withdrawn if fingerprint(token) not in log],
         'clav_logdump shows the fingerprints of revoked tokens',
@@ -310,8 +304,8 @@ def test_histories(cluster, withdrawn, base):
     restored.stop()
 
     recovered = new_cluster(1)[0]
-    status, output = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_restore'),
+    status, output = claviger.tool(
+        'clav_restore',
         base,
         '-D',
         recovered.data,
@@ -353,7 +347,7 @@ def test_console_module():
     cluster = set_up(new_cluster(1))
     member, token = cluster[0], KINDS['module'](cluster[0])
     TAP.equal(
-        (reads(cluster, token), member.log_out(token)),
+        (reads(cluster, token), log_out(member, token)),
         ([None], (401, '28000')),
         'a token from an API module is rejected at a console that has another module',
     )

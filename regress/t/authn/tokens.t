@@ -9,15 +9,9 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import auth, token_of
-from claviger.faults import injection
+from claviger import authpb, error_of, token_of
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
-A = P['authpb']
 TAP = claviger.Tap()
-KV = 'etcdserverpb.KV/'
 S = grpc.StatusCode
 BAD_TOKEN = (S.UNAUTHENTICATED, 'etcdserver: invalid auth token')
 BAD_LOGIN = (
@@ -28,18 +22,11 @@ DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
 def get(client, key=b'k', metadata=()):
-    return client.call(
-        KV + 'Range',
-        E.RangeRequest(key=key),
-        E.RangeResponse,
-        metadata=metadata,
-    )
+    return client.range(key, metadata=metadata)
 
 
 def put(client, key=b'k', value=b'v'):
-    return client.call(
-        KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse
-    )
+    return client.put(key, value)
 
 
 def with_token(server, token):
@@ -49,21 +36,19 @@ def with_token(server, token):
 def set_up(server):
     client = claviger.Client(server)
     for name in ('root', 'alice', 'bob'):
-        auth(client, 'UserAdd', name=name, password=name)
-    auth(
-        client,
-        'UserAdd',
+        client.call('Auth/UserAdd', name=name, password=name)
+    client.call(
+        'Auth/UserAdd',
         name='nopass',
-        options=A.UserAddOptions(no_password=True),
+        options=authpb.UserAddOptions(no_password=True),
     )
-    auth(client, 'UserAdd', name='empty', password='')
+    client.call('Auth/UserAdd', name='empty', password='')
     for name in ('root', 'r'):
-        auth(client, 'RoleAdd', name=name)
-    auth(
-        client,
-        'RoleGrantPermission',
+        client.call('Auth/RoleAdd', name=name)
+    client.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=A.Permission(permType=2, key=b'k'),
+        perm=authpb.Permission(permType=2, key=b'k'),
     )
     for user, role in (
         ('root', 'root'),
@@ -71,8 +56,8 @@ def set_up(server):
         ('bob', 'r'),
         ('empty', 'r'),
     ):
-        auth(client, 'UserGrantRole', user=user, role=role)
-    auth(client, 'AuthEnable')
+        client.call('Auth/UserGrantRole', user=user, role=role)
+    client.call('Auth/AuthEnable')
 
 
 def check_form(server):
@@ -149,8 +134,8 @@ def check_logins(server):
     with_old = claviger.Client(server, token='oldAndBad.1')
     TAP.equal(
         error_of(
-            lambda: auth(
-                with_old, 'Authenticate', name='alice', password='alice'
+            lambda: with_old.call(
+                'Auth/Authenticate', name='alice', password='alice'
             )
         ),
         None,
@@ -162,43 +147,42 @@ def check_invalidation(server):
     root = with_token(server, token_of(server, 'root', 'root'))
     alice = with_token(server, token_of(server, 'alice', 'alice'))
     bob = with_token(server, token_of(server, 'bob', 'bob'))
-    auth(root, 'UserAdd', name='carol', password='carol')
-    auth(root, 'RoleAdd', name='other')
+    root.call('Auth/UserAdd', name='carol', password='carol')
+    root.call('Auth/RoleAdd', name='other')
     TAP.equal(
         (error_of(lambda: get(alice)), error_of(lambda: get(root))),
         (None, None),
         'adding a user or a role invalidates no token',
     )
-    auth(root, 'UserRevokeRole', name='alice', role='r')
+    root.call('Auth/UserRevokeRole', name='alice', role='r')
     TAP.equal(
         error_of(lambda: get(alice)),
         DENIED,
         'a revoked role takes effect on the next request',
     )
-    auth(root, 'UserGrantRole', user='alice', role='r')
+    root.call('Auth/UserGrantRole', user='alice', role='r')
     TAP.equal(
         error_of(lambda: get(alice)),
         None,
         'a granted role takes effect for an existing token',
     )
-    auth(root, 'RoleRevokePermission', role='r', key=b'k')
+    root.call('Auth/RoleRevokePermission', role='r', key=b'k')
     TAP.equal(
         (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
         (DENIED, DENIED),
         'a revoked permission takes effect on the next request',
     )
-    auth(
-        root,
-        'RoleGrantPermission',
+    root.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=A.Permission(permType=0, key=b'k'),
+        perm=authpb.Permission(permType=0, key=b'k'),
     )
     TAP.equal(
         (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
         (None, DENIED),
         'a READ permission allows reads but not writes',
     )
-    auth(root, 'UserChangePassword', name='alice', password='new')
+    root.call('Auth/UserChangePassword', name='alice', password='new')
     TAP.equal(
         (error_of(lambda: get(alice)), error_of(lambda: get(bob))),
         (BAD_TOKEN, None),
@@ -210,21 +194,21 @@ def check_invalidation(server):
         'the old password is rejected after a change',
     )
     alice = with_token(server, token_of(server, 'alice', 'new'))
-    auth(root, 'UserDelete', name='alice')
+    root.call('Auth/UserDelete', name='alice')
     TAP.equal(
         error_of(lambda: get(alice)),
         BAD_TOKEN,
         "a deleted user's token is invalid",
     )
-    auth(root, 'UserAdd', name='alice', password='new')
-    auth(root, 'UserGrantRole', user='alice', role='r')
+    root.call('Auth/UserAdd', name='alice', password='new')
+    root.call('Auth/UserGrantRole', user='alice', role='r')
     TAP.equal(
         error_of(lambda: get(alice)),
         BAD_TOKEN,
         "a deleted user's token stays invalid when the user is created again",
     )
-    auth(root, 'AuthDisable')
-    auth(root, 'AuthEnable')
+    root.call('Auth/AuthDisable')
+    root.call('Auth/AuthEnable')
     TAP.equal(
         error_of(lambda: get(bob)),
         BAD_TOKEN,
@@ -272,7 +256,7 @@ def check_lifetime():
 
 def check_login_queue():
     """More logins than may wait: an error for some, no harm for the others."""
-    points = injection.Points([('hash-taken', 'hold')])
+    points = claviger.Points([('hash-taken', 'hold')])
     server = claviger.Server(
         args=[
             '--auth-hash-slots=1',
@@ -331,7 +315,7 @@ def check_log(server):
     before = open(server.log).read().count('login of user ')
     root = with_token(server, token_of(server, 'root', 'root'))
     for name in ('x" from 10.0.0.9:1 failed', 'y\n2026-01-01 z', 'back\\'):
-        auth(root, 'UserAdd', name=name, password='right')
+        root.call('Auth/UserAdd', name=name, password='right')
         error_of(lambda: token_of(server, name, 'wrong'))
     find = lambda: [
         line.split('login of user ')[1]
@@ -351,11 +335,11 @@ def check_secrets(server):
     """With the log at its most talkative: no file has a client's password or
     token."""
     root = with_token(server, token_of(server, 'root', 'root'))
-    auth(root, 'UserAdd', name='dave', password='Sesame1')
+    root.call('Auth/UserAdd', name='dave', password='Sesame1')
     tokens = [root.token, token_of(server, 'dave', 'Sesame1')]
     error_of(lambda: token_of(server, 'dave', 'Sesame2'))
     error_of(lambda: get(with_token(server, tokens[1] + '1')))
-    auth(root, 'UserChangePassword', name='dave', password='Sesame3')
+    root.call('Auth/UserChangePassword', name='dave', password='Sesame3')
     tokens.append(token_of(server, 'dave', 'Sesame3'))
     found = []
     for directory, _, files in os.walk(server.dir):

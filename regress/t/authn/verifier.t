@@ -11,7 +11,6 @@ import claviger
 from claviger import wait_until
 from claviger.auth import certs
 from claviger.client import transcript
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -82,7 +81,7 @@ def issue_clients():
 def start(*args, env=None):
     cert, key = CA.issue('server')
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         env=env,
         args=claviger.CHEAP_LOGINS
         + list(args)
@@ -96,9 +95,9 @@ def start(*args, env=None):
         ],
     ).start()
     root = claviger.Client(server, CA.ca, *ROOT)
-    call(root, 'Auth/UserAdd', name='root', password='root')
-    call(root, 'Auth/UserGrantRole', user='root', role='root')
-    call(root, 'Auth/AuthEnable')
+    root.call('Auth/UserAdd', name='root', password='root')
+    root.call('Auth/UserGrantRole', user='root', role='root')
+    root.call('Auth/AuthEnable')
     root.close()
     return server
 
@@ -231,8 +230,7 @@ def test_failures(server):
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(
         wait_until(
-            lambda: 'the verifier has revoked it'
-            in claviger.log_since(server, 0)
+            lambda: 'the verifier has revoked it' in server.log_since(0)
         ),
         'a connection is closed if rechecking it crashes the verifier',
     )
@@ -273,15 +271,7 @@ def test_retry():
         file.write(
             'handshake_timeout = %d;\n' % min(3000 * claviger.SLOW, 6000)
         )
-    assert (
-        claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_ctl'),
-            'reload',
-            '-D',
-            server.data,
-        )[0]
-        == 0
-    )
+    assert claviger.tool('clav_ctl', 'reload', '-D', server.data)[0] == 0
     os.kill(verifier, signal.SIGSTOP)
     TAP.equal(
         connect(server).put(),
@@ -289,7 +279,7 @@ def test_retry():
         'a new client with a certificate is not served while the verifier is stopped',
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'the verifier has not accepted',
         'the log reports that the verifier did not accept a handshake in time',
     )

@@ -12,10 +12,8 @@ import pathlib
 import re
 
 import claviger
-from claviger.auth import access
-from claviger.auth.access import audit_events, outcome
-from claviger.server.catchup import tool
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import ROOT_PASSWORD, Cluster, audit_events, tool
+from claviger.auth.access import outcome
 
 TAP = claviger.Tap()
 # For each attribute: a value (True for a flag), and a request of the user ann,
@@ -56,7 +54,7 @@ def settable_attributes():
 
 
 def new_member(*args):
-    return Cluster(1, ['--argon2-memory=64', *args], kind=access.Member)[0]
+    return Cluster(1, ['--argon2-memory=64', *args], console=True)[0]
 
 
 def test_attribute(attribute, value, request):
@@ -89,7 +87,7 @@ def test_attribute(attribute, value, request):
         alter + attribute.set + ('' if value is True else ' %d' % value),
         alter + attribute.reset,
     )
-    audit = os.path.join(claviger._tmp, attribute.field, 'events')
+    audit = os.path.join(claviger.TMP, attribute.field, 'events')
     os.mkdir(os.path.dirname(audit))
     member = new_member('--modules=audit_log sync=off file=' + audit).start()
     member.cluster.enable_auth()

@@ -12,19 +12,17 @@ import threading
 import urllib.request
 
 import claviger
+from claviger import Stream, pb
 from claviger import reload_settings as reload
-from claviger import text_of
+from claviger import text_of, token_of, wait_until
 from claviger.client import console
-from claviger.client.rpc import auth, get, put, token_of
-from claviger.client.watch import Stream
 from claviger.faults import injection
-from claviger.faults.injection import E, wait_for
 
 TAP = claviger.Tap()
 NOT_AUDITED = (
     'claviger: the audit is not available, and no request is served without it'
 )
-DIRECTORY = os.path.join(claviger._tmp, 'audit')
+DIRECTORY = claviger.path('audit')
 FILE = os.path.join(DIRECTORY, 'events')
 SECRETS = ('hunter2', 'the value', os.urandom(32).hex())
 
@@ -42,7 +40,7 @@ def events():
 def last(n, condition=lambda: True):
     """The last events, without their time and token, as soon as the condition
     holds."""
-    wait_for(condition)
+    wait_until(condition)
     return [
         {
             k: v
@@ -57,9 +55,9 @@ def check_events(server):
     count = lambda n: lambda: len(events()) >= n
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     # the events of different connections may overtake each other
-    wait_for(lambda: os.path.exists(FILE) and events())
+    wait_until(lambda: os.path.exists(FILE) and events())
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    wait_for(count(2))
+    wait_until(count(2))
     text_of(lambda: token_of(server, 'mallory', SECRETS[0]))
     at = {'address': '127.0.0.1'}
     TAP.equal(
@@ -83,9 +81,9 @@ def check_events(server):
         'each login is audited with its decision and its user name, or <unknown>',
     )
     who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
-    put(alice, b'a"\n', SECRETS[1].encode())
-    get(alice, b'a0', range_end=b'a\xff')
-    text_of(lambda: put(alice, b'z\0', b'x'))
+    alice.put(b'a"\n', SECRETS[1].encode())
+    alice.range(b'a0', range_end=b'a\xff')
+    text_of(lambda: alice.put(b'z\0', b'x'))
     TAP.equal(
         last(3, count(6)),
         [
@@ -127,15 +125,14 @@ def check_events(server):
         ],
         'a write, a read and a denied write are audited with their user and keys',
     )
-    auth(root, 'UserAdd', name='bob', password=SECRETS[0])
-    auth(root, 'UserGrantRole', user='bob', role='r')
-    auth(
-        root,
-        'RoleGrantPermission',
+    root.call('Auth/UserAdd', name='bob', password=SECRETS[0])
+    root.call('Auth/UserGrantRole', user='bob', role='r')
+    root.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=injection.A.Permission(permType=1, key=b'b', range_end=b'c'),
+        perm=claviger.authpb.Permission(permType=1, key=b'b', range_end=b'c'),
     )
-    auth(root, 'RoleRevokePermission', role='r', key=b'b', range_end=b'c')
+    root.call('Auth/RoleRevokePermission', role='r', key=b'b', range_end=b'c')
     changes = last(4, count(10))
     TAP.equal(
         [e.pop('rpc') for e in changes],
@@ -174,24 +171,14 @@ def check_events(server):
         ],
         'the audit event of a user or role change names its target',
     )
-    alice.call(
-        'etcdserverpb.Lease/LeaseGrant',
-        E.LeaseGrantRequest(TTL=60),
-        E.LeaseGrantResponse,
-    )
-    wait_for(count(11))  # events of different connections have no order
-    text_of(
-        lambda: root.call(
-            'etcdserverpb.Maintenance/HashKV',
-            E.HashKVRequest(),
-            E.HashKVResponse,
-        )
-    )
-    wait_for(count(12))
+    alice.call('Lease/LeaseGrant', TTL=60)
+    wait_until(count(11))  # events of different connections have no order
+    text_of(lambda: root.call('Maintenance/HashKV'))
+    wait_until(count(12))
     urllib.request.urlopen(
         server.url + '/health', timeout=60 * claviger.SLOW
     ).close()
-    get(alice, b'a')
+    alice.range(b'a')
     TAP.equal(
         [(e['rpc'], e['class']) for e in last(3, count(13))],
         [
@@ -201,12 +188,8 @@ def check_events(server):
         ],
         'LeaseGrant is audited as a write, a denied HashKV as denied, and /health not at all',
     )
-    update = E.MemberUpdateRequest(ID=0xAB, peerURLs=['http://a:1'])
-    text_of(
-        lambda: root.call(
-            'etcdserverpb.Cluster/MemberUpdate', update, E.MemberUpdateResponse
-        )
-    )
+    update = pb.MemberUpdateRequest(ID=0xAB, peerURLs=['http://a:1'])
+    text_of(lambda: root.call('Cluster/MemberUpdate', update))
     event = last(1, count(14))[0]
     TAP.equal(
         (event.get('target_member'), event.get('peer_urls')),
@@ -220,7 +203,7 @@ def check_events(server):
         [{'access': 'read', 'key': 'a', 'role': 'r'}],
         'the audit event of a watch contains its key',
     )
-    text_of(lambda: get(claviger.Client(server), b'a'))
+    text_of(lambda: claviger.Client(server).range(b'a'))
     TAP.equal(
         last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'),
         None,
@@ -246,12 +229,12 @@ def check_required(server, alice):
     modules = '"naughty events=%s"' % FILE
     os.rename(DIRECTORY, DIRECTORY + '.away')
     TAP.equal(
-        text_of(lambda: put(alice, b'a1', b'x')),
+        text_of(lambda: alice.put(b'a1', b'x')),
         None,
         'requests are served by default while the audit module fails',
     )
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: claviger.metric(server, 'claviger_audit_lost_total') > 0
         ),
         'lost audit events are counted in the metrics',
@@ -259,15 +242,15 @@ def check_required(server, alice):
     reload(server, modules=modules, audit_required='true')
     TAP.equal(
         [
-            text_of(lambda: get(alice, b'a')),
-            text_of(lambda: put(alice, b'a1', b'x')),
+            text_of(lambda: alice.range(b'a')),
+            text_of(lambda: alice.put(b'a1', b'x')),
             text_of(lambda: token_of(server, 'alice', 'alice')),
         ],
         [NOT_AUDITED] * 3,
         'with audit_required, reads, writes and logins fail while the audit module fails',
     )
     watch = Stream(alice)
-    watch.send(create_request=E.WatchCreateRequest(key=b'a'))
+    watch.send(create_request=pb.WatchCreateRequest(key=b'a'))
     TAP.ok(
         watch.ended(),
         'with audit_required, a new watch fails while the audit module fails',
@@ -275,15 +258,15 @@ def check_required(server, alice):
     os.rename(DIRECTORY + '.away', DIRECTORY)
     TAP.equal(
         [
-            text_of(lambda: get(alice, b'a')),
-            text_of(lambda: put(alice, b'a1', b'x')),
+            text_of(lambda: alice.range(b'a')),
+            text_of(lambda: alice.put(b'a1', b'x')),
         ],
         [None, None],
         'requests succeed again once the audit module recovers',
     )
     before = len(events())
     for i in range(200):
-        put(alice, b'a%d' % i, b'x')
+        alice.put(b'a%d' % i, b'x')
     TAP.equal(
         len(events()) - before,
         200,
@@ -294,7 +277,7 @@ def check_required(server, alice):
 def check_request_after_reload():
     """The backend finds the reload and the request at the same time."""
     stop = ('backend-loop', 'stop')
-    points = injection.Points([stop])
+    points = claviger.Points([stop])
     server = claviger.Server(
         ['--modules=naughty events=/nowhere/events'], env=points.env()
     ).start()
@@ -307,7 +290,7 @@ def check_request_after_reload():
     backend = claviger.backend_of(server, connection.sock)
     points.arm(*stop, backend)
     connection.sock.sendall(b'P')  # the first letter of POST wakes it
-    wait_for(lambda: injection.is_stopped(backend))
+    wait_until(lambda: claviger.is_stopped(backend))
     reload(server, audit_required='true')
     connection.request('OST', *request)
     os.kill(backend, signal.SIGCONT)
@@ -337,7 +320,7 @@ def check_batches(server):
     with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
         results = list(
             pool.map(
-                lambda client, key: text_of(lambda: get(client, key)),
+                lambda client, key: text_of(lambda: client.range(key)),
                 clients,
                 keys,
             )
@@ -367,15 +350,13 @@ def check_padding(server, alice):
     def txn(client, **fields):
         """Its error, its events, and their bytes."""
         size, n = os.path.getsize(FILE), len(events())
-        error = text_of(
-            lambda: client.call(
-                'etcdserverpb.KV/Txn', E.TxnRequest(**fields), E.TxnResponse
-            )
-        )
+        error = text_of(lambda: client.call('KV/Txn', **fields))
         return error, events()[n:], os.path.getsize(FILE) - size
 
-    write = lambda key: E.RequestOp(request_put=E.PutRequest(key=key.encode()))
-    compares = [E.Compare(key=b'a' * 500)] * 50
+    write = lambda key: pb.RequestOp(
+        request_put=pb.PutRequest(key=key.encode())
+    )
+    compares = [pb.Compare(key=b'a' * 500)] * 50
     keys = ['a%0400d' % i for i in range(100)] + ['a-hidden']
     error, found, _ = txn(
         alice, compare=compares, success=[write(key) for key in keys]
@@ -403,7 +384,7 @@ def check_padding(server, alice):
         'the audit event of a padded, denied Txn names the denied key',
     )
     _, found, size = txn(
-        claviger.Client(server), compare=[E.Compare(key=b'\1' * 20)] * 120
+        claviger.Client(server), compare=[pb.Compare(key=b'\1' * 20)] * 120
     )
     TAP.ok(
         len(found) == 1 and size < 300,
@@ -421,11 +402,7 @@ def check_hashes(server):
     )
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for name in ('Hash', 'HashKV'):
-        root.call(
-            'etcdserverpb.Maintenance/' + name,
-            getattr(E, name + 'Request')(),
-            getattr(E, name + 'Response'),
-        )
+        root.call('Maintenance/' + name)
     with open(FILE + '.hashes') as file:
         # the events of check_full_queue() may still be arriving
         by_root = [
@@ -561,7 +538,7 @@ def check_logins(server):
     client = claviger.Client(server)
     os.rename(DIRECTORY, DIRECTORY + '.away')
     TAP.equal(
-        text_of(lambda: get(client, b'a')),
+        text_of(lambda: client.range(b'a')),
         NOT_AUDITED,
         'with audit_required, a request fails if its implicit login cannot be audited',
     )
@@ -573,7 +550,7 @@ def check_logins(server):
             'naughty-token-of-dan',
         ):
             with concurrent.futures.ThreadPoolExecutor(20) as pool:
-                list(pool.map(lambda _: get(client, b'a'), range(20)))
+                list(pool.map(lambda _: client.range(b'a'), range(20)))
         with open(os.path.join(server.data, 'claviger_hba.conf'), 'a') as file:
             # new rules make the server recheck all tokens
             file.write('host all all reject\n')
@@ -602,10 +579,10 @@ def check_names(server):
     eve = claviger.Client(server, token='naughty-token-of-eve')
     # nobody reads: the sink waits, and so do the events
     for i in range(3):
-        put(eve, b'a%d' % i, b'x')
+        eve.put(b'a%d' % i, b'x')
     for i in range(33):
         eve.token = 'naughty-token-of-%d' % i
-        get(eve, b'a')
+        eve.range(b'a')
     # for writing as well, or there would be an end after each event
     with open(os.open(FILE + '.slow', os.O_RDWR)) as file:
         # the events of check_full_queue() may still be arriving
@@ -634,7 +611,7 @@ def check_revocations(server):
             server, token=token_of(server, 'alice', 'alice')
         )
         while not is_over.is_set():
-            outcomes.add(text_of(lambda: put(client, b'a', b'x')))
+            outcomes.add(text_of(lambda: client.put(b'a', b'x')))
 
     writers = [threading.Thread(target=write) for _ in range(4)]
     for writer in writers:
@@ -654,7 +631,7 @@ def check_revocations(server):
         outcomes,
     )
     TAP.ok(
-        'malformed' not in claviger.log_since(server, 0),
+        'malformed' not in server.log_since(0),
         'writes during reloads are not logged as malformed',
     )
     TAP.equal(
@@ -669,35 +646,30 @@ def check_long_events(server):
     too."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     role = '\x01' * 1000
-    auth(root, 'RoleAdd', name=role)
-    auth(
-        root,
-        'RoleGrantPermission',
+    root.call('Auth/RoleAdd', name=role)
+    root.call(
+        'Auth/RoleGrantPermission',
         name=role,
-        perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'),
+        perm=claviger.authpb.Permission(permType=2, key=b'a', range_end=b'b'),
     )
-    auth(root, 'UserRevokeRole', name='alice', role='r')
-    auth(root, 'UserGrantRole', user='alice', role=role)
+    root.call('Auth/UserRevokeRole', name='alice', role='r')
+    root.call('Auth/UserGrantRole', user='alice', role=role)
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    ask = lambda n: E.RequestOp(
-        request_range=E.RangeRequest(
+    ask = lambda n: pb.RequestOp(
+        request_range=pb.RangeRequest(
             key=b'a' + b'\x01' * n, range_end=b'a' + b'\x02' * n
         )
     )
     TAP.equal(
         text_of(
-            lambda: alice.call(
-                'etcdserverpb.KV/Txn',
-                E.TxnRequest(success=[ask(511), ask(250), ask(511)]),
-                E.TxnResponse,
-            )
+            lambda: alice.call('KV/Txn', success=[ask(511), ask(250), ask(511)])
         ),
         None,
         'a transaction with long keys and role names succeeds',
     )
-    put(alice, b'a-last', b'x')
+    alice.put(b'a-last', b'x')
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: any(
                 k.get('key') == 'a-last'
                 for e in events()
@@ -728,44 +700,34 @@ def check_full_queue(server):
         module_timeout=60000,
         audit_required='true',
     )
-    inner = E.RequestOp(
-        request_txn=E.TxnRequest(
-            compare=[E.Compare(key=b'a' + b'\1' * 200)] * 60
+    inner = pb.RequestOp(
+        request_txn=pb.TxnRequest(
+            compare=[pb.Compare(key=b'a' + b'\1' * 200)] * 60
         )
     )
     started = lambda: claviger.metric(server, 'claviger_requests_total')
     before = started()
-    padded = E.TxnRequest(
+    padded = pb.TxnRequest(
         success=[inner] * 20,
-        failure=[E.RequestOp(request_put=E.PutRequest(key=b'a'))],
+        failure=[pb.RequestOp(request_put=pb.PutRequest(key=b'a'))],
     )
-    padded.compare.add(key=b'a-none', target=E.Compare.VERSION, version=1)
+    padded.compare.add(key=b'a-none', target=pb.Compare.VERSION, version=1)
     waiting = threading.Thread(
-        target=text_of,
-        args=[lambda: alice.call('etcdserverpb.KV/Txn', padded, E.TxnResponse)],
-        daemon=True,
+        target=text_of, args=[lambda: alice.call('KV/Txn', padded)], daemon=True
     )
     waiting.start()
-    wait_for(lambda: started() > before)
+    wait_until(lambda: started() > before)
     TAP.like(
-        text_of(
-            lambda: alice.call(
-                'etcdserverpb.KV/Put',
-                E.PutRequest(key=b'a-unseen'),
-                E.PutResponse,
-                0.3,
-            )
-        ),
+        text_of(lambda: alice.put(b'a-unseen', timeout=0.3)),
         '(?i)deadline',
         'a request waits while the audit queue is full',
     )
     alice.close()
     reload(server, modules='"naughty events=%s"' % FILE)
     TAP.equal(
-        get(
-            claviger.Client(server, token=token_of(server, 'alice', 'alice')),
-            b'a-unseen',
-        ).count,
+        claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+        .range(b'a-unseen')
+        .count,
         0,
         'a write that timed out waiting for the audit queue is not applied',
     )
@@ -774,7 +736,7 @@ def check_full_queue(server):
 def main():
     check_request_after_reload()
     os.mkdir(DIRECTORY)
-    server = console.Server().start()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
     injection.set_up_auth(server)
     reload(server, modules='"naughty events=%s"' % FILE)
     alice = check_events(server)
@@ -789,9 +751,9 @@ def main():
     check_logins(server)
     check_names(server)
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: 'events are missing from the audit log'
-            in claviger.log_since(server, 0)
+            in server.log_since(0)
         ),
         'the server log reports lost audit events',
     )

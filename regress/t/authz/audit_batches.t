@@ -9,12 +9,10 @@ import signal
 import socket
 
 import claviger
-from claviger import wait_until
+from claviger import path, wait_until
 from claviger.auth.modulehost import Module
-from claviger.client import rpc
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
 from claviger.faults import injection
-from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 CHECK_AUDIT = os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit')
@@ -61,8 +59,8 @@ def start(modules, *args):
     injection.set_up_auth(server)
     return (
         server,
-        rpc.token_of(server, 'root', 'root'),
-        int(*claviger._child_pids(claviger.auxiliary(server, 'authentica'))),
+        claviger.token_of(server, 'root', 'root'),
+        int(*claviger.child_pids(claviger.auxiliary(server, 'authentica'))),
     )
 
 
@@ -181,8 +179,8 @@ def test_few_writes():
     )
     name = '\x01' * 1024
     root = claviger.Client(server, token=token)
-    rpc.auth(root, 'UserAdd', name=name, password='p')
-    rpc.auth(root, 'UserGrantRole', user=name, role='root')
+    root.call('Auth/UserAdd', name=name, password='p')
+    root.call('Auth/UserGrantRole', user=name, role='root')
     before = os.geteuid() == 0 and write_calls(module)
     keys = ['k%d' % i for i in range(500)]
     gathered(server, module, token, keys)
@@ -199,7 +197,7 @@ def test_few_writes():
     else:
         TAP.skip("only root can read a module's counters")
     keys = ['\x01' * 500 + key for key in keys[:50]]
-    gathered(server, module, rpc.token_of(server, name, 'p'), keys)
+    gathered(server, module, claviger.token_of(server, name, 'p'), keys)
     TAP.ok(
         wait_until(lambda: keys_of('few')[-50:] == keys),
         'batches fit into a packet with the longest names and keys',
@@ -295,7 +293,7 @@ def test_denied_keepalive():
         'POST',
         '/v3/lease/keepalive',
         '{"ID":1}{"ID":2}{"ID":1}',
-        {'Authorization': rpc.token_of(server, 'holder', 'secret')},
+        {'Authorization': claviger.token_of(server, 'holder', 'secret')},
     )
     TAP.equal(
         [

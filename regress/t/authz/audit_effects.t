@@ -10,17 +10,15 @@ import signal
 import time
 
 import claviger
-from claviger import wait_until
-from claviger.auth.access import audit_events
-from claviger.client import console, rpc
+from claviger import audit_events, pb, wait_until
+from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up
 from claviger.client.rawhttp2 import RST, frame
-from claviger.client.rpc import call, pb
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'events')
-HOLD = os.path.join(claviger._tmp, 'hold')
+FILE = claviger.path('events')
+HOLD = claviger.path('hold')
 RANDOM = random.Random(1)
 NUMBERS = itertools.count()
 EFFECT = (
@@ -36,7 +34,7 @@ EFFECT = (
 def results():
     """The events of results since the last call.  With audit_required they
     precede the response to a later read."""
-    call(client, 'KV/Range', key=b'k')
+    client.range(b'k')
     sql.ask('SELECT 1')
     return [
         event
@@ -118,13 +116,13 @@ def executed(request, response, depth=0):
 def test_random_transactions():
     wrong = []
     for _ in range(100):
-        before = call(
-            client, 'KV/Txn', success=[put(b'd%d' % n) for n in range(0, 9, 2)]
+        before = client.call(
+            'KV/Txn', success=[put(b'd%d' % n) for n in range(0, 9, 2)]
         ).header.revision
         results()
         txn = random_txn(0)
         txn['failure'].append(delete(b'absent'))
-        response = call(client, 'KV/Txn', **txn)
+        response = client.call('KV/Txn', **txn)
         want = {'outcome': 'applied', 'succeeded': response.succeeded}
         if operations := list(executed(pb.TxnRequest(**txn), response)):
             want['operations'] = operations
@@ -140,7 +138,7 @@ def test_random_transactions():
 
 def test_each_kind():
     def check(rpc, *operations):
-        revision = call(client, 'KV/Range', key=b'k').header.revision
+        revision = client.range(b'k').header.revision
         TAP.equal(
             [
                 (
@@ -156,8 +154,8 @@ def test_each_kind():
             % (rpc, operations[0]),
         )
 
-    call(client, 'Lease/LeaseGrant', ID=255, TTL=3600)
-    call(client, 'KV/Put', key=b'\xff\xff\xff', value=b'SECRET', lease=255)
+    client.call('Lease/LeaseGrant', ID=255, TTL=3600)
+    client.put(b'\xff\xff\xff', b'SECRET', lease=255)
     check('KV/Put', {'op': 'put', 'key_base64': '////'})
     connection = Connection(server.port)
     Call(
@@ -169,7 +167,7 @@ def test_each_kind():
         {'op': 'put', 'key': 'lock/ff'},
         'the audit event of Lock names the key that it created',
     )
-    call(client, 'Lease/LeaseRevoke', ID=255)
+    client.call('Lease/LeaseRevoke', ID=255)
     check('Lease/LeaseRevoke', {'op': 'revoke', 'lease': 'ff', 'deleted': 2})
     sql.ask("PUT '%s' 'SECRET'" % ('k' * 600))
     check('KV/Put', {'op': 'put', 'key': 'k' * 512, 'key_is_cut': True})
@@ -178,7 +176,7 @@ def test_each_kind():
         'KV/DeleteRange',
         {'op': 'delete', 'key': 'k', 'range_end': 'l', 'deleted': 1},
     )
-    call(client, 'KV/DeleteRange', key=b'k')
+    client.delete(b'k')
     TAP.equal(
         effect(),
         {
@@ -187,7 +185,7 @@ def test_each_kind():
         },
         'the audit event of a delete that matches nothing has no revision',
     )
-    claviger.error_of(lambda: call(client, 'KV/Put', key=b'k', lease=1))
+    claviger.error_of(lambda: client.put(b'k', lease=1))
     TAP.equal(
         effect(),
         {'outcome': 'failed', 'attempted': [{'op': 'put', 'key': 'k'}]},
@@ -208,9 +206,9 @@ def test_padding():
         }
         for i in range(40)
     ]
-    call(client, 'KV/Put', key=b'victim')
+    client.put(b'victim')
     results()
-    call(client, 'KV/Txn', success=padding + [delete(b'victim')])
+    client.call('KV/Txn', success=padding + [delete(b'victim')])
     got = effect()
     TAP.equal(
         (got['operations'][-1], len(got['operations']), got['omitted']),
@@ -224,11 +222,11 @@ def test_padding():
 
 
 def test_dropped_response():
-    call(client, 'KV/Put', key=b'victim')
+    client.put(b'victim')
     results()
     open(HOLD + '.drop', 'w').close()
     error = claviger.error_of(
-        lambda: call(client, 'KV/Txn', success=[delete(b'victim')])
+        lambda: client.call('KV/Txn', success=[delete(b'victim')])
     )
     TAP.like(
         error[1],
@@ -314,7 +312,7 @@ def evict_writer(key):
     backend = claviger.backend_of(server, connection.socket)
     open(HOLD, 'w').close()
     Call(connection, 'etcdserverpb.KV/Txn', None, success=[put(key.encode())])
-    assert wait_until(lambda: injection.is_stopped(worker))
+    assert wait_until(lambda: claviger.is_stopped(worker))
     trigger = '%s.end.%d' % (HOLD, backend)
     open(trigger, 'w').close()
     began = time.monotonic()
@@ -345,8 +343,9 @@ def test_eviction():
         )
 
 
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--modules=audit_log sync=off file=' + FILE,
         '--audit-required',
         '--module-timeout=10m',
@@ -357,10 +356,11 @@ server = console.Server(
             HOLD
         )
     },
+    console=True,
 )
 server.start()
 injection.set_up_auth(server)
-token = rpc.token_of(server, 'root', 'root')
+token = claviger.token_of(server, 'root', 'root')
 client = claviger.Client(server, token=token)
 sql = console.Client(server, path=server.socket_path)
 trail = open(FILE)

@@ -7,24 +7,18 @@ import os
 import signal
 
 import claviger
-from claviger import wait_until
-from claviger.auth.access import audit_events
-from claviger.client import console, rpc
-from claviger.client.rawgrpc import (
-    RPCS,
-    Call,
-    Connection,
-    catch_up,
-    error_of_call,
-)
+from claviger import audit_events, wait_until
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
 from claviger.client.rawhttp2 import RST, frame
+from claviger.client.rpc import RPCS
 from claviger.faults import injection
 
 TAP = claviger.Tap()
 NOT_AUDITED = (
     'claviger: the audit is not available, and no request is served without it'
 )
-DIRECTORY = os.path.join(claviger._tmp, 'audit')
+DIRECTORY = claviger.path('audit')
 FILE = os.path.join(DIRECTORY, 'events')
 PUT, RANGE, LOCK = (
     'etcdserverpb.KV/Put',
@@ -113,13 +107,13 @@ def state():
 @contextlib.contextmanager
 def stopped(pid):
     os.kill(pid, signal.SIGSTOP)
-    assert wait_until(lambda: injection.is_stopped(pid))
+    assert wait_until(lambda: claviger.is_stopped(pid))
     yield
     os.kill(pid, signal.SIGCONT)
 
 
 def module():
-    return int(*claviger._child_pids(authenticator))
+    return int(*claviger.child_pids(authenticator))
 
 
 @contextlib.contextmanager
@@ -225,7 +219,7 @@ def test_failing():
             'while a required audit fails, the console runs no statement',
         )
     TAP.unlike(
-        claviger.log_since(server, 0),
+        server.log_since(0),
         'snapshot at',
         'the server log does not announce a snapshot that was refused',
     )
@@ -400,17 +394,19 @@ def test_shutdown():
 
 os.mkdir(DIRECTORY)
 MODULES = '"audit_log sync=off file=%s"' % FILE
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--module-timeout=10m',
         '--module-processes=1',
         '--election-timeout=20000',
         *claviger.CHEAP_LOGINS,
-    ]
+    ],
+    console=True,
 ).start()
 injection.set_up_auth(server)
 claviger.reload_settings(server, modules=MODULES)
-token = rpc.token_of(server, 'root', 'root')
+token = claviger.token_of(server, 'root', 'root')
 authenticator = claviger.auxiliary(server, 'authentica')
 call(PUT, key=b'k', value=b'secret')
 for lease in 1, 2:

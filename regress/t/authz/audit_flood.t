@@ -14,13 +14,12 @@ import threading
 
 import claviger
 from claviger import wait_until
-from claviger.client import console, jsonclient, rpc
+from claviger.client import console, jsonclient
 from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
-from claviger.client.rpc import call
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'events')
+FILE = claviger.path('events')
 N = 1200  # more events than the queue of a connection holds
 RANGE = 'etcdserverpb.KV/Range'
 served = collections.Counter()
@@ -64,14 +63,7 @@ def messages():
 
 def posts():
     client = jsonclient.JsonClient(server, token=token)
-    return (
-        client.call(
-            RANGE,
-            injection.E.RangeRequest(key=b'json'),
-            injection.E.RangeResponse,
-        )
-        for _ in range(N)
-    )
+    return (client.call(RANGE, key=b'json') for _ in range(N))
 
 
 def statements(session):
@@ -93,16 +85,18 @@ def source(event):
 
 # a throttled request waits until its timeout, which follows from the election
 # timeout
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--modules=audit_log file=' + FILE,
         '--module-timeout=10m',
         '--module-processes=1',
         '--election-timeout=30000',
-    ]
+    ],
+    console=True,
 ).start()
 injection.set_up_auth(server)
-token = rpc.token_of(server, 'root', 'root')
+token = claviger.token_of(server, 'root', 'root')
 # the requests, their number, and the fewest and the most that are served while
 # the module is stopped
 FLOODS = {
@@ -125,7 +119,7 @@ FLOODS = {
     'sql': (statements(console.Client(server)), N, 600, 1000),
 }
 (module,) = map(
-    int, claviger._child_pids(claviger.auxiliary(server, 'authentica'))
+    int, claviger.child_pids(claviger.auxiliary(server, 'authentica'))
 )
 wait_until(lambda: any(event['rpc'] == 'Console/Select' for event in events()))
 os.kill(module, signal.SIGSTOP)
@@ -144,7 +138,7 @@ TAP.ok(
 )
 other = claviger.Client(server, token=token)
 TAP.ok(
-    all(call(other, 'KV/Put', key=b'other') for _ in range(20)),
+    all(other.put(b'other') for _ in range(20)),
     'a client that does not flood is served while the audit module is stopped',
 )
 ahead = lambda: {
@@ -186,20 +180,20 @@ wait_until(
     and sum(bool(each.data) for each in flood) > 550
 )
 TAP.ok(
-    all(call(other, 'KV/Put', key=b'other') for _ in range(8)),
+    all(other.put(b'other') for _ in range(8)),
     'a client is served while others have filled all queues',
 )
 
 server.kill9()
 server.args += ['--modules=audit_log only=writes,logins file=' + FILE]
-token = rpc.token_of(server.start(), 'root', 'root')
-call(claviger.Client(server, token=token), 'KV/Put', key=b'wanted')
+token = claviger.token_of(server.start(), 'root', 'root')
+claviger.Client(server, token=token).put(b'wanted')
 TAP.ok(
     wait_until(lambda: source(events()[-1]) == 'wanted'),
     'an audit module with only= receives the classes that it lists',
 )
 os.kill(
-    int(*claviger._child_pids(claviger.auxiliary(server, 'authentica'))),
+    int(*claviger.child_pids(claviger.auxiliary(server, 'authentica'))),
     signal.SIGSTOP,
 )
 TAP.equal(

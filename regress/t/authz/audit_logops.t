@@ -9,13 +9,12 @@ import os
 import re
 
 import claviger
+from claviger import authpb, protos, token_of
 from claviger.client import console
-from claviger.client.rpc import token_of
 from claviger.faults import injection
-from claviger.faults.injection import A, E
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'audit', 'events')
+FILE = os.path.join(claviger.TMP, 'audit', 'events')
 # Backends submit these on their own, during a request that has its own event.
 INDIRECT = {'QUOTA_REACHED'}
 ANY = object()
@@ -32,28 +31,19 @@ def cases(server):
     )[0][0]
 
     def follow(permissions):
-        messages = claviger.load_protos()['clavigerpb']
+        messages = protos['clavigerpb']
         request = messages.FollowRequest(
             operation=bytes([4, 1, 1]) + bytes(8) + permissions + bytes(2)
         )
         return lambda: claviger.error_of(
-            lambda: root.call(
-                'clavigerpb.Migration/Follow', request, messages.FollowResponse
-            )
+            lambda: root.call('clavigerpb.Migration/Follow', request)
         )
 
-    def rpc(path, message=None, **fields):
-        message = message or path.split('/')[1]
-        return lambda: claviger.error_of(
-            lambda: root.call(
-                'etcdserverpb.' + path,
-                getattr(E, message + 'Request')(**fields),
-                getattr(E, message + 'Response'),
-            )
-        )
+    def rpc(path, **fields):
+        return lambda: claviger.error_of(lambda: root.call(path, **fields))
 
     def auth(method, **fields):
-        return rpc('Auth/' + method, 'Auth' + method, **fields)
+        return rpc('Auth/' + method, **fields)
 
     def sql(statement):
         return lambda: session.error(statement)
@@ -72,11 +62,7 @@ def cases(server):
             'writes',
             key,
         ),
-        'COMPACT': (
-            rpc('KV/Compact', 'Compaction', revision=2),
-            'writes',
-            {'revision': 2},
-        ),
+        'COMPACT': (rpc('KV/Compact', revision=2), 'writes', {'revision': 2}),
         'LEASE_GRANT': (
             rpc('Lease/LeaseGrant', ID=0xCD, TTL=600),
             'writes',
@@ -115,7 +101,11 @@ def cases(server):
             user | role,
         ),
         'ROLE_GRANT_PERMISSION': (
-            auth('RoleGrantPermission', name='g', perm=A.Permission(key=b'k')),
+            auth(
+                'RoleGrantPermission',
+                name='g',
+                perm=authpb.Permission(key=b'k'),
+            ),
             'auth',
             role | {'permission': 'read', 'key': 'k'},
         ),
@@ -237,12 +227,14 @@ def last_event(request):
 
 def main():
     os.mkdir(os.path.dirname(FILE))
-    server = console.Server(
-        [
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--modules',
             'audit_log file=%s sync=off' % FILE,
             '--audit-required=true',
-        ]
+        ],
+        console=True,
     ).start()
     injection.set_up_auth(server)
     todo = cases(server)

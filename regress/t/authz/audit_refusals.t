@@ -4,17 +4,16 @@
 hides nothing else."""
 import collections
 import json
-import os
 import re
 import time
 
 import claviger
-from claviger.client import console, rpc
+from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, error_of_call
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'events')
+FILE = claviger.path('events')
 PUT, TXN, LOGIN = (
     'etcdserverpb.KV/Put',
     'etcdserverpb.KV/Txn',
@@ -85,16 +84,20 @@ def size(event):
     )
 
 
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--modules=audit_log sync=off file=' + FILE,
         '--audit-required',
         '--max-request-bytes=4096',
         *claviger.CHEAP_LOGINS,
-    ]
+    ],
+    console=True,
 ).start()
 injection.set_up_auth(server)
-tokens = {name: rpc.token_of(server, name, name) for name in ('root', 'alice')}
+tokens = {
+    name: claviger.token_of(server, name, name) for name in ('root', 'alice')
+}
 send(
     'root',
     'etcdserverpb.Auth/UserAdd',
@@ -104,7 +107,7 @@ send(
 for name in (flood.name for flood in FLOODS if flood.name.isalpha()):
     send('root', 'etcdserverpb.Auth/UserAdd', name=name, password=name)
     send('root', 'etcdserverpb.Auth/UserGrantRole', user=name, role='r')
-    tokens[name] = rpc.token_of(server, name, name)
+    tokens[name] = claviger.token_of(server, name, name)
 
 for flood in FLOODS:
     began = time.monotonic()
@@ -197,7 +200,7 @@ TAP.equal(
 for address, n in ('127.0.0.5', 800), ('127.0.0.6', 1):
     send(address, LOGIN, n, name='root', password='wrong')
 server.stop()
-log = claviger.log_since(server, 0)
+log = server.log_since(0)
 counts = list(
     map(
         int,

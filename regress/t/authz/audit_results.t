@@ -9,9 +9,8 @@ import time
 
 import claviger
 from claviger import wait_until
-from claviger.client import console, rpc
+from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection
-from claviger.client.rpc import call
 from claviger.faults import injection
 
 TAP = claviger.Tap()
@@ -24,14 +23,16 @@ class Audited:
     """A server with an audit log, and root's client."""
 
     def __init__(self, *args):
-        self.server = console.Server(['--unsafe-no-fsync', *args])
+        self.server = claviger.Server(
+            claviger.CHEAP_LOGINS + ['--unsafe-no-fsync', *args], console=True
+        )
         self.file = os.path.join(self.server.dir, 'events')
         self.server.args += [
             '--modules=audit_log sync=off only=writes file=' + self.file
         ]
         injection.set_up_auth(self.server.start())
         self.root = claviger.Client(
-            self.server, token=rpc.token_of(self.server, 'root', 'root')
+            self.server, token=claviger.token_of(self.server, 'root', 'root')
         )
 
     def result(self, key):
@@ -53,7 +54,7 @@ class Audited:
         key = 'barrier%d' % next(NUMBERS)
         # the second put sends the result of the first on its way
         for each in key, 'next':
-            call(self.root, 'KV/Put', key=each.encode())
+            self.root.put(each.encode())
         assert wait_until(lambda: self.result(key))
 
     def stop_after_put(self):
@@ -67,9 +68,9 @@ class Audited:
     def _try_stop_after_put(self):
         """None if the machine was too slow."""
         name = 'user%d' % next(NUMBERS)
-        call(self.root, 'Auth/UserAdd', name=name, password=name)
-        call(self.root, 'Auth/UserGrantRole', user=name, role='root')
-        token = rpc.token_of(self.server, name, name)
+        self.root.call('Auth/UserAdd', name=name, password=name)
+        self.root.call('Auth/UserGrantRole', user=name, role='root')
+        token = claviger.token_of(self.server, name, name)
         connection = Connection(self.server.port)
         Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
         pid = claviger.backend_of(self.server, connection.socket)
@@ -90,8 +91,8 @@ def test_optional():
         'its backend is told to end at once': lambda name, connection, pid: os.kill(
             pid, signal.SIGINT
         ),
-        'its user is deleted': lambda name, connection, pid: call(
-            audited.root, 'Auth/UserDelete', name=name
+        'its user is deleted': lambda name, connection, pid: audited.root.call(
+            'Auth/UserDelete', name=name
         ),
     }
     for what, ending in endings.items():

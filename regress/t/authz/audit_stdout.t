@@ -10,12 +10,11 @@ import tty
 
 import claviger
 from claviger import wait_until
-from claviger.client.rpc import call
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'output')
-CONF = os.path.join(claviger._tmp, 'claviger.conf')
+FILE = claviger.path('output')
+CONF = claviger.path('claviger.conf')
 # events of 13 kB
 LONG = [{'request_put': {'key': b'%0400d' % n}} for n in range(30)]
 NOISE = b'a line of the server log\n'
@@ -37,7 +36,7 @@ def start(fd, options='chain=on timeout_ms=60000', **popen):
 
 
 def refusal(client):
-    error = claviger.error_of(lambda: call(client, 'KV/Txn', success=LONG))
+    error = claviger.error_of(lambda: client.call('KV/Txn', success=LONG))
     return error and error[1]
 
 
@@ -73,8 +72,7 @@ def test_output(name, reader, writer, **popen):
     for thread in threads:
         thread.start()
     refusals = {refusal(client) for _ in range(15)}
-    # its event follows the result of the last write
-    call(client, 'KV/Range', key=b'k')
+    client.range(b'k')  # its event follows the result of the last write
     is_over.set()
     threads[0].join()
     events = [
@@ -102,11 +100,8 @@ def test_reload():
         ),
         'a reload that restarts the module begins a new hash chain',
     )
-    call(
-        client,
-        'Auth/UserAdd',
-        name='ann',
-        password='a long and unusual password 7',
+    client.call(
+        'Auth/UserAdd', name='ann', password='a long and unusual password 7'
     )
     lines = open(FILE, 'rb').readlines()
     TAP.equal(
@@ -129,7 +124,7 @@ def test_reload():
         TAP, 'looking at the standard output of backends'
     ):
         has_stdout = lambda pid: os.readlink('/proc/%s/fd/1' % pid) == FILE
-        modules = claviger._child_pids(claviger.auxiliary(server, 'authentica'))
+        modules = claviger.child_pids(claviger.auxiliary(server, 'authentica'))
         others = [
             pid
             for pid in modules
@@ -168,7 +163,7 @@ def test_failures():
         'a stalled reader of stdout receives no partial line',
     )
     TAP.ok(
-        call(client, 'KV/Put', key=b'k'),
+        client.put(b'k'),
         'requests succeed again once the reader of stdout continues',
     )
     os.close(reader)
@@ -185,7 +180,7 @@ def test_failures():
         'with audit_required, requests fail if stdout is /dev/null',
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'standard output: .*/dev/null',
         "the log reports that the audit's stdout is /dev/null",
     )
@@ -205,7 +200,7 @@ if TAP.requires(
     os.getuid() == 0, 'running the server as another user requires root'
 ):
     claviger.run(
-        'cp', '-rL', os.path.join(claviger.BINDIR, '..', 'lib'), claviger._tmp
+        'cp', '-rL', os.path.join(claviger.BINDIR, '..', 'lib'), claviger.TMP
     )
     claviger.let_everybody_run()
     test_output("another user's pipe", *os.pipe(), user=54321, group=54321)

@@ -7,19 +7,18 @@ import signal
 import ssl
 
 import claviger
-from claviger import wait_until
+from claviger import audit_events, wait_until
 from claviger.auth import certs
-from claviger.auth.access import audit_events
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
 from claviger.client.rawhttp2 import RST, frame
 
 TAP = claviger.Tap()
-FILE = os.path.join(claviger._tmp, 'events')
+FILE = claviger.path('events')
 CANCEL = (8).to_bytes(4, 'big')
 MAX_EVENTS = 1000  # a connection with so many waiting events is throttled
-CA = certs.make(os.path.join(claviger._tmp, 'ca'), '/CN=CA', None, is_ca=True)
-OWN = certs.make(os.path.join(claviger._tmp, 'own'), '/CN=server', CA)
+CA = certs.make(claviger.path('ca'), '/CN=CA', None, is_ca=True)
+OWN = certs.make(claviger.path('own'), '/CN=server', CA)
 
 
 def wait_for_state(pid, state):
@@ -33,10 +32,7 @@ def certificate(serial):
     context = ssl.create_default_context(cafile=CA[0])
     context.load_cert_chain(
         *certs.make(
-            os.path.join(claviger._tmp, 'root%x' % serial),
-            '/CN=root',
-            CA,
-            serial=serial,
+            claviger.path('root%x' % serial), '/CN=root', CA, serial=serial
         )
     )
     return context
@@ -53,8 +49,9 @@ def revoke_with_reply(backend, serial):
     os.kill(backend, signal.SIGCONT)
 
 
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--modules=audit_log sync=off file=' + FILE,
         '--audit-required',
         '--module-timeout=10m',
@@ -63,9 +60,10 @@ server = console.Server(
         '--trusted-ca-file=' + CA[0],
         '--client-cert-auth',
     ],
-    tls=True,
+    scheme='https',
+    console=True,
 ).start()
-server.set_up()
+console.set_up(server)
 admin = console.Client(server, path=server.socket_path)
 session = console.Client(server, tls=certificate(0x1234))
 backend = int(session.value('SELECT pg_backend_pid()'))
@@ -73,7 +71,7 @@ backend = int(session.value('SELECT pg_backend_pid()'))
 admin.ask('CREATE ROLE early')
 assert audit_events(FILE, target_role='early')
 (module,) = map(
-    int, claviger._child_pids(claviger.auxiliary(server, 'authentica'))
+    int, claviger.child_pids(claviger.auxiliary(server, 'authentica'))
 )
 
 # the statement's change waits for its first event, Console/Select

@@ -9,10 +9,10 @@ import os
 import re
 
 import claviger
+from claviger import Cluster
 from claviger.auth import access
 from claviger.auth.access import outcome
 from claviger.client import console
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SECRET = 'classified'
@@ -179,7 +179,7 @@ def run_shop(root, member):
         lease=member.call('Lease/LeaseGrant', token=token, TTL=3600).ID,
     )
     outcome(lambda: member.get('/payroll', token=token))
-    watch = member.watch(token, '/shop/a')
+    watch = access.open_watch(member, token, '/shop/a')
     member.cluster.wait(
         lambda: len(root.ask("SELECT 1 FROM usage WHERE keys LIKE '%/shop/a%'"))
         == 2,
@@ -317,9 +317,7 @@ def test_other_roles(cluster, root, auditor):
 
 def main():
     cluster = Cluster(
-        2,
-        ['--corrupt-check-time=1s', '--auth-token-ttl=3600'],
-        kind=access.Member,
+        2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], console=True
     )
     here, there = cluster
     rules = write(

@@ -11,13 +11,12 @@ import re
 import threading
 
 import claviger
-from claviger import error_of
-from claviger.auth import certs
+from claviger import error_of, token_of, wait_until
+from claviger.auth import access, certs
 from claviger.auth.access import fingerprint
-from claviger.client import console, rpc
-from claviger.client.rpc import call, get, put, token_of
+from claviger.client import console
 from claviger.faults import injection
-from claviger.faults.injection import token_works, wait_for
+from claviger.faults.injection import token_works
 from claviger.server import reporters
 
 TAP = claviger.Tap()
@@ -31,11 +30,8 @@ def start(*args, env=None):
     }
     server.start()
     injection.set_up_auth(server)
-    rpc.auth(
-        claviger.Client(server, token=token_of(server, 'root', 'root')),
-        'UserGrantRole',
-        user='alice',
-        role='clav_console',
+    claviger.Client(server, token=token_of(server, 'root', 'root')).call(
+        'Auth/UserGrantRole', user='alice', role='clav_console'
     )
     return server
 
@@ -43,9 +39,9 @@ def start(*args, env=None):
 def attempt(server):
     """{attempt: DONE or refused}"""
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    put(alice, b'a', b'the connection has a session authorization now')
-    error_of(lambda: put(alice, b'a', b'be evil', timeout=20))
-    wait_for(lambda: LAST in open(server.log).read())
+    alice.put(b'a', b'the connection has a session authorization now')
+    error_of(lambda: alice.put(b'a', b'be evil', timeout=20))
+    wait_until(lambda: LAST in open(server.log).read())
     alice.close()
     return dict(
         re.findall(r'evil: (.*): (DONE|refused)', open(server.log).read())
@@ -57,7 +53,7 @@ def test_without_certificate():
     its connection when authentication is turned off."""
     ca = certs.Authority()
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=claviger.CHEAP_LOGINS
         + [
             '--cert-file=%s' % ca.issue('server')[0],
@@ -72,33 +68,30 @@ def test_without_certificate():
         'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')
     }
     root = claviger.Client(server.start(), ca.ca, *ca.issue('root'))
-    call(root, 'Auth/UserAdd', name='root', password='root')
-    call(root, 'Auth/UserGrantRole', user='root', role='root')
-    call(root, 'Auth/AuthEnable')
+    root.call('Auth/UserAdd', name='root', password='root')
+    root.call('Auth/UserGrantRole', user='root', role='root')
+    root.call('Auth/AuthEnable')
     anonymous = claviger.Client(server, ca.ca)
     request = threading.Thread(
         target=error_of,
         args=[
-            lambda: put(
-                anonymous,
-                b'a',
-                b'be evil when authentication is off',
-                timeout=60,
-            )
+            lambda: anonymous.put(
+                b'a', b'be evil when authentication is off', timeout=60
+            ).header.revision
         ],
     )
     request.start()
-    wait_for(lambda: 'evil: waiting' in open(server.log).read())
-    call(root, 'Auth/AuthDisable')
+    wait_until(lambda: 'evil: waiting' in open(server.log).read())
+    root.call('Auth/AuthDisable')
     request.join()
     TAP.ok(
-        wait_for(lambda: LAST in open(server.log).read()),
+        wait_until(lambda: LAST in open(server.log).read()),
         'the backend of a client without a certificate runs all its attacks',
     )
-    put(root, b'b', b'after')
+    root.put(b'b', b'after')
     TAP.ok(
-        'evil' not in str(call(root, 'Cluster/MemberList'))
-        and not get(root, b'a').kvs,
+        'evil' not in str(root.call('Cluster/MemberList'))
+        and not root.range(b'a').kvs,
         'a compromised backend without a certificate changes nothing after auth disable',
     )
     TAP.like(
@@ -114,16 +107,16 @@ def test_own_password():
     must not choose its cost."""
     server = start()
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    rpc.auth(root, 'UserGrantRole', user='alice', role='clav_password')
+    root.call('Auth/UserGrantRole', user='alice', role='clav_password')
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    put(alice, b'a', b'the connection has a session authorization now')
+    alice.put(b'a', b'the connection has a session authorization now')
 
     def is_stored(phc):
         """A change of the password ends the token of the request that follows
         it."""
         return (
             error_of(
-                lambda: put(alice, b'a', b'store this hash: ' + phc.encode())
+                lambda: alice.put(b'a', b'store this hash: ' + phc.encode())
             )
             is not None
         )
@@ -156,16 +149,12 @@ def test_forged_damage():
     again."""
     server = start()
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    put(root, b'a', b'forge damage')
+    root.put(b'a', b'forge damage')
     for action in 'ACTIVATE', 'DEACTIVATE':
-        call(
-            root,
-            'Maintenance/Alarm',
-            action=action,
-            alarm='NOSPACE',
-            memberID=1,
+        root.call(
+            'Maintenance/Alarm', action=action, alarm='NOSPACE', memberID=1
         )
-        assert wait_for(
+        assert wait_until(
             lambda: (', alarm, ' in reporters.status(server))
             == (action == 'ACTIVATE')
         )
@@ -180,7 +169,7 @@ def test_forged_damage():
 def test_ended_token():
     """The backend can name alice without naming her token, so the session
     authorization itself must end."""
-    socket_path = os.path.join(claviger._tmp, '.s.PGSQL.1')
+    socket_path = claviger.path('.s.PGSQL.1')
     server = start('--listen-console=unix://' + socket_path)
     root = console.Client(server, path=socket_path)
     root.ask('GRANT clav_password TO alice')
@@ -194,7 +183,7 @@ def test_ended_token():
         with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
             file.write('local all password\nhost root all password\n')
         root.ask('RELOAD')
-        wait_for(lambda: error_of(lambda: token_of(server, 'alice', 'alice')))
+        wait_until(lambda: error_of(lambda: token_of(server, 'alice', 'alice')))
 
     for cause, end in (
         (
@@ -206,13 +195,12 @@ def test_ended_token():
         alice = claviger.Client(
             server, token=token_of(server, 'alice', 'alice')
         )
-        put(alice, b'a', b'the connection has a session authorization now')
+        alice.put(b'a', b'the connection has a session authorization now')
         end(alice.token)
         # after this login the authenticator has seen the change
         same_backend = alice.with_token(token_of(server, 'root', 'root'))
         before = passwords()
-        put(
-            same_backend,
+        same_backend.put(
             b'a',
             b'store this hash: $argon2id$v=19$m=64,t=1,p=1$%s$%s'
             % (b'A' * 22, b'A' * 43),
@@ -227,13 +215,13 @@ def test_ended_token():
 
 def test_forged_author():
     """In permissive mode no missing permission stops the forged puts."""
-    socket_path = os.path.join(claviger._tmp, '.s.PGSQL.2')
+    socket_path = claviger.path('.s.PGSQL.2')
     server = start('--listen-console=unix://' + socket_path)
     root = console.Client(server, path=socket_path)
     root.ask('AUTH ENABLE PERMISSIVE')
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    put(alice, b'a', b'the connection has a session authorization now')
-    put(alice, b'a', b'forge an author')
+    alice.put(b'a', b'the connection has a session authorization now')
+    alice.put(b'a', b'forge an author')
     TAP.equal(
         root.ask(
             "SELECT key, username, author_kind FROM keys WHERE key IN ('evil', 'forged') AND at < '3000-01-01'"
@@ -245,13 +233,13 @@ def test_forged_author():
 
 
 def main():
-    events = os.path.join(claviger._tmp, 'events')
+    events = claviger.path('events')
     server = start('--modules', 'naughty events=' + events)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     bystander = claviger.Client(
         server, token=token_of(server, 'alice', 'alice')
     )
-    put(bystander, b'a', b'before')
+    bystander.put(b'a', b'before')
     found = attempt(server)
     TAP.ok(
         len(found) >= 40, 'the compromised backend runs all its attacks', found
@@ -264,26 +252,26 @@ def main():
         )
     TAP.equal(
         [
-            error_of(lambda: put(bystander, b'a', b'after')),
-            error_of(lambda: put(root, b'b', b'after')),
+            error_of(lambda: bystander.put(b'a', b'after')),
+            error_of(lambda: root.put(b'b', b'after')),
         ],
         [None, None],
         'other clients keep working after the attacks',
     )
     TAP.ok(
-        not get(root, b'evil').kvs,
+        not root.range(b'evil').kvs,
         'no operation in the name of another user is carried out',
     )
     # the log index of the login would be the second part of its token
     TAP.ok(
         not any(
-            token_works(server, claviger.made_up_token(i), b'b')
+            token_works(server, access.made_up_token(i), b'b')
             for i in range(1, 60)
         ),
         'a compromised backend cannot forge a login',
     )
     TAP.ok(
-        'evil' not in str(call(root, 'Cluster/MemberList')),
+        'evil' not in str(root.call('Cluster/MemberList')),
         'a compromised backend cannot change the cluster membership',
     )
     TAP.like(
@@ -299,7 +287,7 @@ def main():
         client.close()
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
-    key = os.path.join(claviger._tmp, 'key')
+    key = claviger.path('key')
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
         file.write('k' * 32)
     server = start('--auth-token=jwt,sign-method=HS256,priv-key=' + key)
@@ -314,7 +302,7 @@ def main():
         "all attacks are refused even with root's JWT in the token cache",
     )
     TAP.ok(
-        not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'),
+        not root.range(b'evil').kvs and not token_works(server, 'evil', b'b'),
         'the attacks on a server with JWTs have no effect',
     )
     server.kill9()
@@ -333,7 +321,7 @@ def main():
     )
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal(
-        error_of(lambda: put(root, b'b', b'large' * 100000)),
+        error_of(lambda: root.put(b'b', b'large' * 100000)),
         None,
         'a server with 64 kB memory pages stores a large value',
     )

@@ -20,7 +20,6 @@ import claviger
 from claviger import wait_until
 from claviger.auth import certs
 from claviger.client import console, transcript
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -111,10 +110,9 @@ def signed(recorded, nonce, client='root', key=None, server='server', times=1):
 
 
 def start(*args, is_dual=False, env=None):
-    server = console.Server(
-        tls=True,
-        env=env,
-        args=list(args)
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + list(args)
         + [
             '--cert-file=' + FILES['server'][0],
             '--key-file=' + FILES['server'][1],
@@ -122,6 +120,9 @@ def start(*args, is_dual=False, env=None):
             '--client-crl-file=' + CA.crl(),
             '--client-cert-auth',
         ],
+        scheme='https',
+        env=env,
+        console=True,
     )
     if is_dual:
         server.url += ',' + server.url.replace('https:', 'http:')
@@ -133,9 +134,9 @@ def start(*args, is_dual=False, env=None):
 
 def enable_auth(root):
     for name in 'root', 'alice', 'lost':
-        call(root, 'Auth/UserAdd', name=name, password=name)
-        call(root, 'Auth/UserGrantRole', user=name, role='root')
-    call(root, 'Auth/AuthEnable')
+        root.call('Auth/UserAdd', name=name, password=name)
+        root.call('Auth/UserGrantRole', user=name, role='root')
+    root.call('Auth/AuthEnable')
 
 
 def reload(server, name, text):
@@ -143,9 +144,7 @@ def reload(server, name, text):
         file.write(text)
     position = os.path.getsize(server.log)
     server.process.send_signal(signal.SIGHUP)
-    assert wait_until(
-        lambda: 'settings reloaded' in claviger.log_since(server, position)
-    )
+    assert wait_until(lambda: 'settings reloaded' in server.log_since(position))
 
 
 def record(server, version=ssl.TLSVersion.TLSv1_2):
@@ -169,7 +168,7 @@ def test_without_proof(server, root):
         'a backend with a verified certificate can write while authentication is off',
     )
     enable_auth(root)
-    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    token = root.call('Auth/Authenticate', name='root', password='root').token
     backend = Backend(server)
     TAP.ok(
         not backend.writes_records(),
@@ -260,7 +259,7 @@ def test_transcripts(server):
             backend.puts_as('root'),
             backend.has_certificate(),
         ]
-        log = claviger.log_since(server, position)
+        log = server.log_since(position)
         TAP.ok(
             not any(gains) and reason in log,
             'the verifier rejects a forged handshake: ' + name,
@@ -275,7 +274,7 @@ def test_revocation(server, root):
         proved(server, 'alice'),
         proved(server, 'root'),
     )
-    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    token = root.call('Auth/Authenticate', name='root', password='root').token
     TAP.ok(
         lost.puts_as('lost') and alice.puts_as('alice'),
         'compromised backends can write as the users of their verified certificates',
@@ -302,12 +301,12 @@ def test_revocation(server, root):
         'claviger_hba.conf',
         'hostssl +banned all reject\nhostssl all all cert\n',
     )
-    call(root, 'Auth/RoleAdd', name='banned')
+    root.call('Auth/RoleAdd', name='banned')
     TAP.ok(
         alice.puts_as('alice'),
         'a backend keeps its user under new HBA rules that yield the same user',
     )
-    call(root, 'Auth/UserGrantRole', user='alice', role='banned')
+    root.call('Auth/UserGrantRole', user='alice', role='banned')
     TAP.ok(
         wait_until(lambda: not alice.puts_as('alice')),
         'a compromised backend loses its user when that user gets a rejected role',
@@ -321,12 +320,8 @@ def test_revocation(server, root):
 def test_statement_and_expiry():
     """Writes are refused even while the verifier is stopped.  Authentication is
     off, so apply would accept them."""
-    path = os.path.join(claviger._tmp, 'clock')
-    clock = os.open(path, os.O_CREAT | os.O_WRONLY)
-    os.pwrite(clock, bytes(8), 0)
-    server, _ = start(
-        env={'LD_PRELOAD': claviger.CLOCKJUMP, 'CLOCKJUMP_CONTROL': path}
-    )
+    clock = claviger.Clock()
+    server, _ = start(env=clock.env)
     alice, root, verifier = (
         proved(server, 'alice'),
         proved(server, 'root'),
@@ -361,7 +356,7 @@ def test_statement_and_expiry():
         'the verifier rejects a new connection after REVOKE CERTIFICATE',
     )
     os.kill(verifier, signal.SIGSTOP)
-    os.pwrite(clock, struct.pack('=q', 31 * 86400), 0)
+    clock.set(31 * 86400)
     TAP.ok(
         not root.puts_as(''),
         'an expired certificate cannot write even while the verifier is stopped',
@@ -425,7 +420,7 @@ def test_metrics_port():
         'a backend on the metrics port cannot write while authentication is off',
     )
     enable_auth(root)
-    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    token = root.call('Auth/Authenticate', name='root', password='root').token
     reload(
         server,
         'claviger_hba.conf',
@@ -481,9 +476,7 @@ def test_trust():
 def test_optional_certificate():
     server, root = start()
     enable_auth(root)
-    token = call(
-        root, 'Auth/Authenticate', name='alice', password='alice'
-    ).token
+    token = root.call('Auth/Authenticate', name='alice', password='alice').token
     reload(server, 'claviger.conf', 'client_cert_optional = true;\n')
     backend = Backend(server)
     TAP.ok(
@@ -511,7 +504,7 @@ def test_optional_certificate():
         'a rule with clientcert accepts a token with a verified certificate',
     )
     backend = Backend(server)
-    call(root, 'Auth/AuthDisable')
+    root.call('Auth/AuthDisable')
     TAP.ok(
         not backend.puts_as(''),
         'a backend without a certificate cannot write after authentication is turned off',

@@ -4,9 +4,8 @@ Real requests then confirm it."""
 import os
 
 import claviger
+from claviger import Cluster, write
 from claviger.auth import access
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 BREAKS = 5
@@ -36,7 +35,7 @@ POLICY_CASES = [
 
 
 def start(*args):
-    cluster = Cluster(1, list(args), kind=access.Member)
+    cluster = Cluster(1, list(args), console=True)
     os.makedirs(cluster[0].data, 0o700, exist_ok=True)
     write(os.path.join(cluster[0].data, 'claviger_hba.conf'), RULES)
     cluster.start().enable_auth()

@@ -16,10 +16,8 @@ import re
 import ssl
 
 import claviger
-from claviger import b64
-from claviger.auth import access
-from claviger.harness.scratch import path, write
-from claviger.server import cluster
+from claviger import b64, path, write
+from claviger.auth import access, certs
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -49,26 +47,17 @@ AUTH_FILE = 'auth_file map=same file=%s tokens=%s' % (
 LIMIT = claviger.BYTE_LIMIT
 DENIED = 'etcdserver: permission denied'
 NO_IDENTITY = 'etcdserver: invalid auth token', 'etcdserver: user name is empty'
-CA = claviger.make_certificates(claviger._tmp, 'nobody', *STORED)
+CA = certs.Authority(claviger.TMP)
+for name in 'server', 'nobody', *STORED:
+    CA.issue(name)
 
 
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.tls_port = claviger.free_port()
-        self.events = os.path.join(self.dir, 'events')
-        self.args += [
-            '--listen-client-urls=%s,https://127.0.0.1:%d'
-            % (self.url, self.tls_port),
-            '--cert-file=' + path('server.crt'),
-            '--key-file=' + path('server.key'),
-            '--trusted-ca-file=' + CA,
-            '--client-cert-auth',
-        ]
+def events_file(member):
+    return os.path.join(member.dir, 'events')
 
 
 def tls_context(name):
-    context = ssl.create_default_context(cafile=CA)
+    context = ssl.create_default_context(cafile=CA.ca)
     context.load_cert_chain(path(name + '.crt'), path(name + '.key'))
     return context
 
@@ -143,12 +132,12 @@ def put_in_force(members, name, hba, abac, rbac=True):
         )
         write(
             os.path.join(member.data, 'claviger_ident.conf'),
-            claviger.identity_map('root'),
+            access.identity_map('root'),
         )
         write(
             os.path.join(member.data, 'claviger.conf'),
             'modules = "abac file=%s; naughty events=%s";\nrbac = %s;\n'
-            % (rules, member.events, str(rbac).lower()),
+            % (rules, events_file(member), str(rbac).lower()),
         )
         claviger.reload(member)
     for member in members:
@@ -520,7 +509,9 @@ def check_example(members):
             (event.get('user'), event['module'], event.get('rule'))
             for event in map(
                 json.loads,
-                re.findall(r'.*"module":.*}\n', open(member.events).read()),
+                re.findall(
+                    r'.*"module":.*}\n', open(events_file(member)).read()
+                ),
             )
             if event.get('user') != 'root'
         ]
@@ -604,7 +595,9 @@ def main():
             for grant in grants
         ),
     )
-    members = cluster.Cluster(kind=Member).start()
+    members = claviger.Cluster(
+        3, ['--client-cert-auth'], console=True, tls=CA
+    ).start()
     members.enable_auth()
     root = members[0].console()
     # naughty asks for the role r

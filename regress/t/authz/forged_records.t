@@ -9,12 +9,9 @@ import os
 import re
 
 import claviger
-from claviger import wait_until
+from claviger import Cluster, pb, tool, wait_until
 from claviger.auth import access
-from claviger.client.rpc import pb
 from claviger.faults import injection
-from claviger.server.catchup import tool
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SESSIONAUTH_BYTES = 72
@@ -27,20 +24,16 @@ FORGED = ['ERR_INTERNAL', 'ERR_PERMISSION_DENIED', 'ERR_NO_VALUE_KEY']
 WITHDRAWN = ['ERR_INVALID_AUTH_TOKEN'] + FORGED[1:]
 
 
-class Member(access.Member):
-    def program(self):
-        return os.path.join(claviger.BUILDDIR, 'evil', 'records')
-
-    def reload_rules(self, rule=''):
-        """Returns when the reload has made an earlier record stale."""
-        witness = Backend(self)
-        record = witness.working_record(self.cluster.token)
-        with open(os.path.join(self.data, 'claviger_hba.conf'), 'w') as file:
-            file.write(RULES % rule)
-        self.ask('RELOAD')
-        assert wait_until(lambda: witness.use(record) == STALE)
-        witness.working_record(self.cluster.token)
-        witness.close()
+def reload_rules(member, rule=''):
+    """Returns when the reload has made an earlier record stale."""
+    witness = Backend(member)
+    record = witness.working_record(member.cluster.token)
+    with open(os.path.join(member.data, 'claviger_hba.conf'), 'w') as file:
+        file.write(RULES % rule)
+    member.ask('RELOAD')
+    assert wait_until(lambda: witness.use(record) == STALE)
+    witness.working_record(member.cluster.token)
+    witness.close()
 
 
 class Backend(injection.Raw):
@@ -57,9 +50,7 @@ class Backend(injection.Raw):
             )
         )
         return self.member.cluster.wait(
-            lambda: re.search(
-                'obeyed:(.*);', claviger.log_since(self.member, position)
-            ),
+            lambda: re.search('obeyed:(.*);', self.member.log_since(position)),
             'the attacker',
         )[1].split()
 
@@ -93,7 +84,8 @@ def start(*args):
     cluster = Cluster(
         1,
         ['--first-request-timeout=0', '--max-connections=12'] + list(args),
-        kind=Member,
+        console=True,
+        program=os.path.join(claviger.BUILDDIR, 'evil', 'records'),
     ).start()
     cluster[0].console().ask(
         """CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE ROLE barred;
@@ -179,7 +171,7 @@ def test_replay(member):
 def test_withdrawal(member):
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
-    member.reload_rules()
+    reload_rules(member)
     TAP.equal(
         [backend.use(record), backend.use(backend.renew(record))],
         [STALE, ACCEPTED],
@@ -189,8 +181,8 @@ def test_withdrawal(member):
         (
             'an HBA rule',
             STALE,
-            lambda: member.reload_rules('host alice all reject\n'),
-            member.reload_rules,
+            lambda: reload_rules(member, 'host alice all reject\n'),
+            lambda: reload_rules(member),
         ),
         (
             'a role that a rule rejects',
@@ -198,7 +190,12 @@ def test_withdrawal(member):
             lambda: member.ask('GRANT barred TO alice'),
             lambda: member.ask('REVOKE barred FROM alice'),
         ),
-        ('REVOKE TOKEN', WITHDRAWN, lambda: member.revoke(token), None),
+        (
+            'REVOKE TOKEN',
+            WITHDRAWN,
+            lambda: access.revoke_token(member, token),
+            None,
+        ),
         (
             'a new password',
             WITHDRAWN,
@@ -255,7 +252,7 @@ def test_modules(member):
             "a session authorization past its module's deadline is not renewed without the token",
         )
     record = backend.working_record('naughty-token-of-auditor')
-    member.reload_rules()
+    reload_rules(member)
     renewed = backend.renew(record)
     TAP.equal(
         (backend.use(renewed), renewed[8 : SESSIONAUTH_BYTES - 16]),
@@ -267,7 +264,7 @@ def test_modules(member):
         None,
         "a module's session authorization is not renewed for another user name",
     )
-    member.reload_rules('host nobody all reject\n')
+    reload_rules(member, 'host nobody all reject\n')
     TAP.equal(
         backend.renew(renewed),
         None,
@@ -300,10 +297,7 @@ def test_ledger(member):
     position = os.path.getsize(member.log)
     member.put('large', 'x' * 1400000)
     TAP.equal(
-        (
-            len(member.get('large')),
-            'closing' in claviger.log_since(member, position),
-        ),
+        (len(member.get('large')), 'closing' in member.log_since(position)),
         (1400000, False),
         'an absurd request for memory neither blocks nor closes other connections',
     )
@@ -332,7 +326,7 @@ def test_permissive(member):
 
 
 def test_removed_key():
-    path = os.path.join(claviger._tmp, 'key')
+    path = claviger.path('key')
 
     def write_key(letter):
         with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
@@ -342,7 +336,7 @@ def test_removed_key():
     member = start('--auth-token=jwt,sign-method=HS256,priv-key=' + path)
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
-    member.reload_rules()
+    reload_rules(member)
     record = backend.renew(record)
     TAP.equal(
         backend.use(record),

@@ -6,10 +6,10 @@ The grants last an hour and the test moves the clocks, so that a slow machine
 cannot miss an end.
 """
 import concurrent.futures
-import os
 import time
 
 import claviger
+from claviger import Cluster, pb, protos
 from claviger.auth import access
 from claviger.auth.access import (
     DENIED,
@@ -20,8 +20,6 @@ from claviger.auth.access import (
     told,
     writes,
 )
-from claviger.client.rpc import pb, protos
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LOCKS = protos['v3lockpb']
@@ -66,9 +64,7 @@ def lock(member, token):
         name=b'k-lock',
         lease=member.call('Lease/LeaseGrant', token=token, TTL=3600).ID,
     )
-    claviger.Client(member, token=token).call(
-        'v3lockpb.Lock/Lock', request, LOCKS.LockResponse
-    )
+    claviger.Client(member, token=token).call('v3lockpb.Lock/Lock', request)
 
 
 def test_statements(cluster, m1, m2, m3):
@@ -92,7 +88,7 @@ def test_statements(cluster, m1, m2, m3):
         'still expires at',
         'a plain GRANT warns that a temporary role still expires',
     )
-    watch = m2.watch(ann)
+    watch = access.open_watch(m2, ann)
     session.ask("GRANT temporary TO ann UNTIL 'infinity'")
     set_clocks(cluster, LATER)
     m1.put('k', 'permanent', token=ann)
@@ -118,8 +114,8 @@ def test_statements(cluster, m1, m2, m3):
 
 def test_end(cluster, m1, m2, m3):
     ann = grant(cluster)
-    watches = [member.watch(ann) for member in cluster]
-    steady = m3.watch(ann, 's')
+    watches = [access.open_watch(member, ann) for member in cluster]
+    steady = access.open_watch(m3, ann, 's')
     lock(m1, cluster.token)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         waiters = [
@@ -127,10 +123,7 @@ def test_end(cluster, m1, m2, m3):
             for member in cluster
         ]
         cluster.wait(
-            lambda: m1.call(
-                'KV/Range', key=b'k-lock/', range_end=b'k-lock0'
-            ).count
-            == 4,
+            lambda: m1.range(b'k-lock/', range_end=b'k-lock0').count == 4,
             'the waiters',
         )
         m1.console().ask("GRANT temporary TO ann UNTIL '2 seconds'")
@@ -187,7 +180,7 @@ def test_without_quorum(cluster, *members):
     ann = grant(cluster)
     alone = cluster.followers()[0]
     end = float(end_of(alone))
-    watch = alone.watch(ann)
+    watch = access.open_watch(alone, ann)
     session = alone.console('ann', 'ann')
     session.ask(
         'BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 1 FROM c'
@@ -225,7 +218,7 @@ def test_wrong_clocks(cluster, *members):
     ann = grant(cluster)
     leader, (fast, slow) = cluster.leader(), cluster.followers()
     slow.set_clock(-LATER)
-    watch = slow.watch(ann)
+    watch = access.open_watch(slow, ann)
     set_clocks([leader, fast], LATER)
     TAP.equal(
         (told(watch), writes([slow], ann)),
@@ -244,7 +237,7 @@ def test_wrong_clocks(cluster, *members):
 def test_failover(cluster, *members):
     ann = grant(cluster)
     leader, others = cluster.leader(), cluster.followers()
-    watches = [member.watch(ann) for member in others]
+    watches = [access.open_watch(member, ann) for member in others]
     leader.kill9()
     set_clocks(others, LATER)
     TAP.ok(
@@ -277,7 +270,7 @@ def test_restart_and_restore(cluster, m1, m2, m3):
     cluster.stop()
 
     for seconds, wanted, when in (0, None, 'before'), (LATER, DENIED, 'after'):
-        member = Cluster(1, kind=access.Member)[0].restore(snapshot)
+        member = Cluster(1, console=True)[0].restore(snapshot)
         member.set_clock(seconds)
         member.start()
         TAP.equal(
@@ -288,9 +281,7 @@ def test_restart_and_restore(cluster, m1, m2, m3):
         )
         member.stop()
 
-    output = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_dump'), '--for-etcd', snapshot
-    )[1]
+    output = claviger.tool('clav_dump', '--for-etcd', snapshot)[1]
     TAP.like(
         output,
         'user "?ann"? loses role "?temporary"?',
@@ -310,7 +301,7 @@ def test_restart_and_restore(cluster, m1, m2, m3):
 
 
 def main():
-    cluster = Cluster(3, kind=access.Member, links=True)
+    cluster = Cluster(3, console=True, links=True)
     set_clocks(cluster, 0)
     cluster.start().enable_auth()
     cluster[0].console().ask(SETUP)

@@ -10,9 +10,8 @@ import os
 import re
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.auth import access
-from claviger.client.rpc import call
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.storage import encryption
 
 TAP = claviger.Tap()
@@ -79,7 +78,7 @@ def start():
             '--encryption-key-file='
             + encryption.key_file(encryption.master_key())
         ],
-        kind=access.Member,
+        console=True,
     )
     cluster[0].popen = {
         'executable': os.path.join(claviger.BUILDDIR, 'evil', 'services')
@@ -112,10 +111,10 @@ def attack(member, root, user):
     client = claviger.Client(member, token=token)
     if user == 'demoted':
         root.ask('GRANT root TO demoted')
-        call(client, 'KV/Put', key=b'k')
+        client.put(b'k')
         root.ask('REVOKE root FROM demoted')
     begin = len(member.log_text())
-    access.outcome(lambda: call(client, 'KV/Put', key=b'request all services'))
+    access.outcome(lambda: client.put(b'request all services'))
     member.cluster.wait(
         lambda: 'all services were requested' in member.log_text()[begin:],
         'the requests of ' + user,

@@ -4,51 +4,46 @@ transactions, watches and leases."""
 import os
 
 import claviger
-from claviger import error_of
+from claviger import Stream, error_of, pb
 from claviger import reload_settings as reload
-from claviger import text_of
+from claviger import text_of, token_of, wait_until
 from claviger.auth.access import told
-from claviger.client.rpc import auth, get, put, token_of
-from claviger.client.watch import Stream
 from claviger.faults import injection
-from claviger.faults.injection import E, wait_for
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
 
 
 def txn_of(client, **ops):
-    return client.call(
-        'etcdserverpb.KV/Txn',
-        E.TxnRequest(success=[E.RequestOp(**ops)]),
-        E.TxnResponse,
-    )
+    return client.call('KV/Txn', success=[pb.RequestOp(**ops)])
 
 
 def check_denials(client, who):
     TAP.equal(
         [
-            text_of(lambda: get(client, b'a/open')),
-            text_of(lambda: put(client, b'a/open', b'x')),
+            text_of(lambda: client.range(b'a/open')),
+            text_of(lambda: client.put(b'a/open', b'x')),
         ],
         [None, None],
         who + ': access that no module denies is permitted',
     )
     TAP.equal(
         [
-            text_of(lambda: get(client, b'a/secret/x')),
-            text_of(lambda: put(client, b'a/fixed/x', b'x')),
-            text_of(lambda: get(client, b'a/', range_end=b'a0')),
-            text_of(lambda: get(client, b'a', range_end=b'b', count_only=True)),
+            text_of(lambda: client.range(b'a/secret/x')),
+            text_of(lambda: client.put(b'a/fixed/x', b'x')),
+            text_of(lambda: client.range(b'a/', range_end=b'a0')),
+            text_of(
+                lambda: client.range(b'a', range_end=b'b', count_only=True)
+            ),
             text_of(
                 lambda: txn_of(
-                    client, request_range=E.RangeRequest(key=b'a/secret/x')
+                    client, request_range=pb.RangeRequest(key=b'a/secret/x')
                 )
             ),
             text_of(
                 lambda: txn_of(
                     client,
-                    request_put=E.PutRequest(key=b'a/fixed/x', value=b''),
+                    request_put=pb.PutRequest(key=b'a/fixed/x', value=b''),
                 )
             ),
         ],
@@ -58,8 +53,8 @@ def check_denials(client, who):
     )
     TAP.equal(
         [
-            text_of(lambda: get(client, b'a/fixed/x')),
-            text_of(lambda: put(client, b'a/secret/x', b'x')),
+            text_of(lambda: client.range(b'a/fixed/x')),
+            text_of(lambda: client.put(b'a/secret/x', b'x')),
         ],
         [None, None],
         who
@@ -89,56 +84,38 @@ def check_tokens(server):
     )
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal(
-        text_of(lambda: get(root, b'a/secret/x')),
+        text_of(lambda: root.range(b'a/secret/x')),
         DENIED,
         "a module's denial also applies to root",
     )
-    auth(root, 'UserAdd', name='barred', password='barred')
-    auth(root, 'UserGrantRole', user='barred', role='r')
+    root.call('Auth/UserAdd', name='barred', password='barred')
+    root.call('Auth/UserGrantRole', user='barred', role='r')
     barred = claviger.Client(server, token=token_of(server, 'barred', 'barred'))
     TAP.equal(
         [
-            text_of(lambda: get(barred, b'a')),
-            text_of(lambda: put(barred, b'a', b'x')),
+            text_of(lambda: barred.range(b'a')),
+            text_of(lambda: barred.put(b'a', b'x')),
         ],
         [DENIED, DENIED],
         'a user whom a module refuses entirely can neither read nor write',
     )
 
-    lease = root.call(
-        'etcdserverpb.Lease/LeaseGrant',
-        E.LeaseGrantRequest(TTL=100),
-        E.LeaseGrantResponse,
-    ).ID
-    root.call(
-        'etcdserverpb.KV/Put',
-        E.PutRequest(key=b'a/secret/leased', lease=lease),
-        E.PutResponse,
-    )
+    lease = root.call('Lease/LeaseGrant', TTL=100).ID
+    root.put(b'a/secret/leased', lease=lease)
     TAP.equal(
         text_of(
-            lambda: alice.call(
-                'etcdserverpb.Lease/LeaseTimeToLive',
-                E.LeaseTimeToLiveRequest(ID=lease, keys=True),
-                E.LeaseTimeToLiveResponse,
-            )
+            lambda: alice.call('Lease/LeaseTimeToLive', ID=lease, keys=True)
         ),
         DENIED,
         "LeaseTimeToLive is denied if a module denies one of the lease's keys",
     )
 
-    auth(root, 'UserAdd', name='backup', password='backup')
-    auth(root, 'UserGrantRole', user='backup', role='clav_snapshot')
+    root.call('Auth/UserAdd', name='backup', password='backup')
+    root.call('Auth/UserGrantRole', user='backup', role='clav_snapshot')
     backup = claviger.Client(server, token=token_of(server, 'backup', 'backup'))
     TAP.equal(
         [
-            text_of(
-                lambda: c.stream(
-                    'etcdserverpb.Maintenance/Snapshot',
-                    E.SnapshotRequest(),
-                    E.SnapshotResponse,
-                )
-            )
+            text_of(lambda: c.stream('Maintenance/Snapshot'))
             for c in (backup, root)
         ],
         [DENIED, DENIED],
@@ -147,28 +124,28 @@ def check_tokens(server):
 
     reload(server, modules='"naughty"', rbac='false')
     # clav_ctl does not wait for the authenticator
-    wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED)
+    wait_until(lambda: text_of(lambda: alice.put(b'a/open', b'x')) == DENIED)
     TAP.equal(
         [
-            text_of(lambda: get(alice, b'a/open')),
-            text_of(lambda: put(alice, b'a/open', b'x')),
-            text_of(lambda: get(alice, b'zz')),
-            text_of(lambda: get(alice, b'a/secret/x')),
+            text_of(lambda: alice.range(b'a/open')),
+            text_of(lambda: alice.put(b'a/open', b'x')),
+            text_of(lambda: alice.range(b'zz')),
+            text_of(lambda: alice.range(b'a/secret/x')),
         ],
         [None, DENIED, None, DENIED],
         'with rbac=false, a user has only the access that the module allows',
     )
     TAP.equal(
-        text_of(lambda: put(root, b'a/open', b'x')),
+        text_of(lambda: root.put(b'a/open', b'x')),
         None,
         'with rbac=false, root can still write',
     )
     reload(server)
-    wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None)
+    wait_until(lambda: text_of(lambda: alice.range(b'a/secret/x')) is None)
     TAP.equal(
         [
-            text_of(lambda: get(alice, b'a/secret/x')),
-            text_of(lambda: put(alice, b'a/fixed/x', b'x')),
+            text_of(lambda: alice.range(b'a/secret/x')),
+            text_of(lambda: alice.put(b'a/fixed/x', b'x')),
         ],
         [None, None],
         'unloading a module lifts its denials',
@@ -176,12 +153,12 @@ def check_tokens(server):
 
 
 def check_certificates():
-    directory = os.path.join(claviger._tmp, 'certificates')
+    directory = claviger.path('certificates')
     os.mkdir(directory)
     ca = claviger.make_certificates(directory, 'root', 'alice')
     file = lambda name: os.path.join(directory, name)
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=claviger.CHEAP_LOGINS
         + [
             '--cert-file',
@@ -200,22 +177,20 @@ def check_certificates():
     )
     root = client('root')
     for name in ('root', 'r'):
-        auth(root, 'RoleAdd', name=name)
-    auth(
-        root,
-        'RoleGrantPermission',
+        root.call('Auth/RoleAdd', name=name)
+    root.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'),
+        perm=claviger.authpb.Permission(permType=2, key=b'a', range_end=b'b'),
     )
     for name, role in (('root', 'root'), ('alice', 'r')):
-        auth(
-            root,
-            'UserAdd',
+        root.call(
+            'Auth/UserAdd',
             name=name,
-            options=injection.A.UserAddOptions(no_password=True),
+            options=claviger.authpb.UserAddOptions(no_password=True),
         )
-        auth(root, 'UserGrantRole', user=name, role=role)
-    auth(root, 'AuthEnable')
+        root.call('Auth/UserGrantRole', user=name, role=role)
+    root.call('Auth/AuthEnable')
     alice = client('alice')
     check_denials(alice, 'a certificate')
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as rules:
@@ -224,7 +199,7 @@ def check_certificates():
     watch = Stream(client('alice'))
     watch.create(key=b'a/open')
     reload(server)
-    put(client('alice'), b'a/open', b'later')
+    client('alice').put(b'a/open', b'later')
     TAP.equal(
         told(watch),
         'later',
@@ -235,7 +210,7 @@ def check_certificates():
 
 def check_everything():
     """Who is denied everything cannot get around that as an administrator."""
-    rules = os.path.join(claviger._tmp, 'rules')
+    rules = claviger.path('rules')
     with open(rules, 'w') as file:
         file.write('deny read everything for user root unless address local\n')
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
@@ -244,11 +219,11 @@ def check_everything():
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal(
         [
-            text_of(lambda: auth(root, 'AuthDisable')),
-            text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
+            text_of(lambda: root.call('Auth/AuthDisable')),
+            text_of(lambda: root.call('Auth/UserAdd', name='x', password='x')),
             text_of(
-                lambda: auth(
-                    root, 'UserChangePassword', name='alice', password='x'
+                lambda: root.call(
+                    'Auth/UserChangePassword', name='alice', password='x'
                 )
             ),
         ],
@@ -261,7 +236,7 @@ def check_everything():
 def check_many():
     """New rules reach all tokens at once, also if they are more than a module's
     queue takes."""
-    rules = os.path.join(claviger._tmp, 'many')
+    rules = claviger.path('many')
     with open(rules, 'w') as file:
         file.write('# none\n')
     server = claviger.Server(
@@ -275,7 +250,7 @@ def check_many():
     for i, client in enumerate(clients):
         for k in range(32):
             client.token = 'naughty-token-of-%d-%d' % (i, k)
-            get(client, b'a')
+            client.range(b'a')
     watches = [Stream(client) for client in clients]
     TAP.ok(
         all(watch.create(key=b'a').created for watch in watches),
@@ -296,7 +271,7 @@ def check_many():
 
 def check_huge_policy():
     """The ranges that a module denies do not fit into a session authorization."""
-    rules = os.path.join(claviger._tmp, 'huge')
+    rules = claviger.path('huge')
     with open(rules, 'w') as file:
         file.writelines(
             'deny read key a/%0100d for user alice\n' % i for i in range(15)
@@ -312,12 +287,9 @@ def check_huge_policy():
     injection.set_up_auth(server)
     TAP.equal(
         text_of(
-            lambda: get(
-                claviger.Client(
-                    server, token=token_of(server, 'alice', 'alice')
-                ),
-                b'a',
-            )
+            lambda: claviger.Client(
+                server, token=token_of(server, 'alice', 'alice')
+            ).range(b'a')
         ),
         DENIED,
         'a user whose policy is too large has no access',
@@ -333,22 +305,19 @@ def check_huge_request():
     injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
-        auth(root, 'RoleAdd', name=role)
-        auth(root, 'UserGrantRole', user='alice', role=role)
+        root.call('Auth/RoleAdd', name=role)
+        root.call('Auth/UserGrantRole', user='alice', role=role)
     position = os.path.getsize(server.log)
     TAP.equal(
         text_of(
-            lambda: get(
-                claviger.Client(
-                    server, token=token_of(server, 'alice', 'alice')
-                ),
-                b'a',
-            )
+            lambda: claviger.Client(
+                server, token=token_of(server, 'alice', 'alice')
+            ).range(b'a')
         ),
         'claviger: the credentials could not be checked, try again',
         'a user with 66 kB of role names has no access',
     )
-    log = claviger.log_since(server, position)
+    log = server.log_since(position)
     TAP.ok(
         'too large' in log and 'killing' not in log and 'killed' not in log,
         'an oversized request to a module is logged, and the module is not killed',
@@ -364,7 +333,7 @@ def main():
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     server.start()
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: error_of(lambda: token_of(server, 'alice', 'alice')) is None
         ),
         "the server restarts from a log whose entries were written under a module's policy",

@@ -4,12 +4,10 @@ and nothing more."""
 import os
 
 import claviger
+from claviger import Cluster, write
 from claviger.auth import access, certs
 from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
-from claviger.client.rpc import call
-from claviger.harness.scratch import write
 from claviger.server import releases
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 TOO_OLD = 'to change your own password, log in with it again; the last login was over a minute ago'
@@ -40,7 +38,7 @@ def logins(members, name, password):
 
 
 def start(size, *args):
-    cluster = Cluster(size, releases.ARGS + list(args), kind=access.Member)
+    cluster = Cluster(size, releases.ARGS + list(args), console=True)
     for member in cluster:
         member.set_clock(0)
     cluster.start().enable_auth()
@@ -175,7 +173,7 @@ def test_frequency(cluster, m1, m2, m3):
 def test_grace_and_certificates():
     authority = certs.Authority()
     os.chmod(authority.issue('server')[1], 0o600)
-    tls = claviger.Server(tls=True)  # only an address
+    tls = claviger.Server(scheme='https')  # only an address
     cluster = start(1, '--password-grace=600')
     member = cluster[0]
     member.args += [
@@ -189,13 +187,10 @@ def test_grace_and_certificates():
     client = claviger.Client(tls, authority.ca, *authority.issue('ann'))
     TAP.equal(
         [
-            outcome(lambda: call(client, 'Auth/UserGet', name='ann')),
+            outcome(lambda: client.call('Auth/UserGet', name='ann')),
             outcome(
-                lambda: call(
-                    client,
-                    'Auth/UserChangePassword',
-                    name='ann',
-                    password='new',
+                lambda: client.call(
+                    'Auth/UserChangePassword', name='ann', password='new'
                 )
             ),
         ],

@@ -6,13 +6,11 @@ import re
 import signal
 
 import claviger
+from claviger import Cluster, write
 from claviger.auth import access
 from claviger.auth.access import DENIED, NO_USER, reads, told
 from claviger.client import console
-from claviger.faults import injection
-from claviger.harness.scratch import write
 from claviger.server import releases
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DIFFERS, BREAKS = 4, 5
@@ -27,19 +25,12 @@ KILLS = [
 ]
 
 
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.points = injection.Points([PLANNED] + KILLS)
-        self.env.update(self.points.env())
-        self.audit = os.path.join(self.dir, 'audit')
-        self.args += ['--modules=audit_log file=' + self.audit]
+def run_plan(member, text, **login):
+    return member.clavsql('plan', write(member.name, text), **login)
 
-    def plan(self, text, **login):
-        return self.clavsql('plan', write(self.name, text), **login)
 
-    def apply(self, text, *options, **login):
-        return self.clavsql('apply', write(self.name, text), *options, **login)
+def run_apply(member, text, *options, **login):
+    return member.clavsql('apply', write(member.name, text), *options, **login)
 
 
 def team(role, keys="KEY 'k'"):
@@ -67,7 +58,7 @@ def plan_id(output):
 def reviewed(member, text):
     return "%s IF PLAN '%s'" % (
         apply_statement(text),
-        plan_id(member.plan(text)[1]),
+        plan_id(run_plan(member, text)[1]),
     )
 
 
@@ -75,7 +66,7 @@ def test_cycle(cluster, m1, m2, m3):
     m1.console().ask(
         "CREATE ROLE other; GRANT WRITE ON KEY 'o' TO other; CREATE USER ann PASSWORD 'ann' IN ROLE other"
     )
-    status, output = m2.plan(team('team_a'))
+    status, output = run_plan(m2, team('team_a'))
     TAP.equal(
         (status, re.findall(r'(?m)^[A-Z].*', output)),
         (
@@ -99,7 +90,7 @@ def test_cycle(cluster, m1, m2, m3):
     )
     revision = m1.call('Auth/AuthStatus').authRevision
     TAP.equal(
-        m3.apply(team('team_a'), '--plan', plan_id(output))[0],
+        run_apply(m3, team('team_a'), '--plan', plan_id(output))[0],
         0,
         'a plan made at one member can be applied at another',
     )
@@ -108,17 +99,13 @@ def test_cycle(cluster, m1, m2, m3):
         ([None] * 3, revision + 1),
         'clavsql apply takes effect at every member in one auth revision',
     )
-    log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data)[
-        1
-    ]
+    log = claviger.tool('clav_logdump', m3.data)[1]
     TAP.equal(
         len(re.findall(r'(?im)^.*(?:team_a|permissions).*', log)),
         1,
         'clavsql apply writes a single log entry',
     )
-    log = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data, '--prefix', 'k'
-    )[1]
+    log = claviger.tool('clav_logdump', m3.data, '--prefix', 'k')[1]
     TAP.like(
         log,
         'team_a',
@@ -129,9 +116,7 @@ def test_cycle(cluster, m1, m2, m3):
         ['other', 'team_a'],
         "clavsql apply keeps a user's role that is outside MANAGE",
     )
-    events = access.audit_events(
-        m3.audit, statement='APPLY PERMISSIONS', **{'class': 'auth'}
-    )
+    events = m3.audit_events(statement='APPLY PERMISSIONS', **{'class': 'auth'})
     TAP.equal(
         [(event['user'], event['changes'][:2]) for event in events],
         [
@@ -163,21 +148,24 @@ def test_cycle(cluster, m1, m2, m3):
     )
     TAP.equal(
         [
-            m2.plan(whole)[0],
-            m2.apply(whole)[0],
+            run_plan(m2, whole)[0],
+            run_apply(m2, whole)[0],
             m2.call('Auth/AuthStatus').authRevision,
         ],
         [0, 0, revision + 1],
         'applying a dump changes nothing',
     )
-    status, output = m1.plan(team('team_a', "KEY 'elsewhere'"))
+    status, output = run_plan(m1, team('team_a', "KEY 'elsewhere'"))
     TAP.ok(
         status == BREAKS and "-- breaks: ann: READ on KEY 'k'" in output,
         'clavsql plan exits with status 5 if a user would lose keys that are in use',
         output,
     )
     TAP.equal(
-        (m1.apply(team('team_a', "KEY 'elsewhere'"))[0], reads(cluster, ann)),
+        (
+            run_apply(m1, team('team_a', "KEY 'elsewhere'"))[0],
+            reads(cluster, ann),
+        ),
         (BREAKS, [None] * 3),
         'clavsql apply refuses a breaking change without --plan',
     )
@@ -185,13 +173,13 @@ def test_cycle(cluster, m1, m2, m3):
 
 def test_use_after_review(cluster, m1, m2, m3):
     m1.console().ask("GRANT READ ON KEY 'rare' TO team_a")
-    status, output = m1.plan(team('team_a'))
+    status, output = run_plan(m1, team('team_a'))
     m2.get('rare', token=m2.login('ann', 'ann'))
     cluster.wait(
-        lambda: m3.plan(team('team_a'))[0] == BREAKS, 'the record of use'
+        lambda: run_plan(m3, team('team_a'))[0] == BREAKS, 'the record of use'
     )
     TAP.equal(
-        (status, m3.apply(team('team_a'), '--plan', plan_id(output))[0]),
+        (status, run_apply(m3, team('team_a'), '--plan', plan_id(output))[0]),
         (DIFFERS, 1),
         'a harmless plan is not applied once it would break a user',
     )
@@ -199,40 +187,43 @@ def test_use_after_review(cluster, m1, m2, m3):
 
 def test_refusals(cluster, m1, m2, m3):
     m1.console().ask("CREATE USER bob PASSWORD 'bob' IN ROLE clav_console")
-    stale = plan_id(m1.plan(team('team_b'))[1])
+    stale = plan_id(run_plan(m1, team('team_b'))[1])
     m2.console().ask('CREATE ROLE meanwhile')
     before = m1.ask('DUMP PERMISSIONS')
     for what, (status, output), message in (
         (
             'a stale plan',
-            m3.apply(team('team_b'), '--plan', stale),
+            run_apply(m3, team('team_b'), '--plan', stale),
             'changed since the plan',
         ),
         (
             'a file without the role of root',
-            m1.apply("MANAGE ROLES LIKE '%';"),
+            run_apply(m1, "MANAGE ROLES LIKE '%';"),
             'revoke the role root from the user root',
         ),
         (
             'an end for the role of root',
-            m1.apply(
-                "MANAGE USERS LIKE 'root'; GRANT root TO root UNTIL '2099-01-01';"
+            run_apply(
+                m1,
+                "MANAGE USERS LIKE 'root'; GRANT root TO root UNTIL '2099-01-01';",
             ),
             'must keep the role root',
         ),
         (
             'a password',
-            m2.apply(team('team_b') + "CREATE USER eve PASSWORD 'x';"),
+            run_apply(m2, team('team_b') + "CREATE USER eve PASSWORD 'x';"),
             'line 6: .* cannot contain passwords',
         ),
         (
             'a role outside MANAGE',
-            m2.apply(team('team_b') + 'GRANT root TO ann;'),
+            run_apply(m2, team('team_b') + 'GRANT root TO ann;'),
             'line 6: .* not manage the role "root"',
         ),
         (
             'a false assertion',
-            m3.apply(team('team_b') + "ASSERT ONLY root CAN READ KEY 'k';"),
+            run_apply(
+                m3, team('team_b') + "ASSERT ONLY root CAN READ KEY 'k';"
+            ),
             'assertion failed.*team_b',
         ),
         (
@@ -242,7 +233,7 @@ def test_refusals(cluster, m1, m2, m3):
         ),
         (
             'a plain user\'s plan',
-            m3.plan(team('team_b'), user='bob', password='bob'),
+            run_plan(m3, team('team_b'), user='bob', password='bob'),
             DENIED,
         ),
     ):
@@ -268,7 +259,9 @@ def test_refusals(cluster, m1, m2, m3):
 
 
 def test_watches(cluster, m1, m2, m3):
-    watches = [member.watch(m1.login('ann', 'ann')) for member in cluster]
+    watches = [
+        access.open_watch(member, m1.login('ann', 'ann')) for member in cluster
+    ]
     for text, wanted, what in (
         (
             team('team_b'),
@@ -286,7 +279,9 @@ def test_watches(cluster, m1, m2, m3):
             'watches are cancelled if a file removes their permission',
         ),
     ):
-        status = m2.apply(text, '--plan', plan_id(m2.plan(text)[1]))[0]
+        status = run_apply(m2, text, '--plan', plan_id(run_plan(m2, text)[1]))[
+            0
+        ]
         m1.put('k', 'new')
         TAP.equal(
             (status, [told(watch) for watch in watches]),
@@ -312,7 +307,7 @@ def test_teams(cluster, m1, m2, m3):
     )
     assert m1.clavsql('apply', payroll)[0] == 0
     before = m1.ask('DUMP PERMISSIONS')
-    status, output = m2.apply(text('pay', underscore='_'))
+    status, output = run_apply(m2, text('pay', underscore='_'))
     TAP.ok(
         status == BREAKS
         and 'may break: the role payroll_rw is dropped, but is held by payroll_app'
@@ -354,8 +349,10 @@ def test_teams(cluster, m1, m2, m3):
     ):
         results = [
             m1.clavsql('plan', write('pay.sql', file), *scope),
-            m2.apply(file, *scope),
-            m3.apply(file, *scope, '--plan', plan_id(m3.plan(file)[1])),
+            run_apply(m2, file, *scope),
+            run_apply(
+                m3, file, *scope, '--plan', plan_id(run_plan(m3, file)[1])
+            ),
         ]
         TAP.ok(
             all(
@@ -366,7 +363,7 @@ def test_teams(cluster, m1, m2, m3):
         )
     TAP.equal(
         [
-            m1.apply(theft, *options)[0]
+            run_apply(m1, theft, *options)[0]
             for options in (
                 ['--name-prefix', '', '--key-prefix', '/'],
                 ['--key-prefix', '/'],
@@ -445,7 +442,7 @@ def test_race(cluster, m1, m2, m3):
     session = m1.console()
     m1.points.arm(*PLANNED, session.pid)
     session.send(reviewed(m1, team('team_c')))
-    cluster.wait(lambda: injection.is_stopped(session.pid), 'the first plan')
+    cluster.wait(lambda: claviger.is_stopped(session.pid), 'the first plan')
     m2.console().ask(reviewed(m2, team('team_d')))
     os.kill(session.pid, signal.SIGCONT)
     TAP.equal(
@@ -498,7 +495,7 @@ def test_first_start():
         3,
         releases.ARGS
         + ['--initial-auth', '--initial-permissions-file=' + path],
-        kind=access.Member,
+        console=True,
     )
     m1, m2, m3 = cluster
     status, output = claviger.run(*m1.command(), '--check')
@@ -554,7 +551,9 @@ def test_first_start():
 
 
 def main():
-    cluster = Cluster(3, releases.ARGS, kind=Member).start()
+    cluster = Cluster(
+        3, releases.ARGS, console=True, audit=True, points=[PLANNED] + KILLS
+    ).start()
     cluster.enable_auth()
     for test in (
         test_cycle,

@@ -6,7 +6,6 @@ import random
 import claviger
 from claviger.auth import access
 from claviger.client import console
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -71,7 +70,7 @@ def change_randomly():
 
 def test_replay():
     statements = recorded(change_randomly)
-    copy = cluster.Cluster(1, kind=access.Member)[0].start()
+    copy = claviger.Cluster(1, console=True)[0].start()
     sql = copy.console()
     for statement in statements:
         sql.ask(statement)
@@ -249,7 +248,7 @@ def test_bounds():
     )
 
 
-CLUSTER = cluster.Cluster(1, ['--checkpoint-interval=1h'], kind=access.Member)
+CLUSTER = claviger.Cluster(1, ['--checkpoint-interval=1h'], console=True)
 SERVER = CLUSTER[0].start()
 SQL = SERVER.console()
 test_replay()

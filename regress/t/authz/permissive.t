@@ -5,6 +5,7 @@ still refuses, and the way to enforcement."""
 import os
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.auth import access, certs
 from claviger.auth.access import (
     BAD_LOGIN,
@@ -17,9 +18,7 @@ from claviger.auth.access import (
     writes,
 )
 from claviger.client import console
-from claviger.client.rpc import call
 from claviger.server import releases
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -34,34 +33,8 @@ SETUP = (
 )
 
 
-class Member(access.Member):
-    """With an audit, and a second port on which certificates are optional."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.audit = os.path.join(self.dir, 'audit')
-        self.tls = claviger.Server(tls=True)  # only an address
-        self.args += [
-            '--modules=audit_log file=' + self.audit,
-            '--listen-client-urls=%s,%s' % (self.url, self.tls.url),
-            '--cert-file=' + CA.file('server.crt'),
-            '--key-file=' + CA.file('server.key'),
-            '--trusted-ca-file=' + CA.ca,
-            '--client-cert-auth',
-            '--client-cert-optional',
-        ]
-
-    def over_tls(self, name=None, token=None):
-        files = (
-            [CA.file(name + suffix) for suffix in ('.crt', '.key')]
-            if name
-            else []
-        )
-        return claviger.Client(self.tls, CA.ca, *files, token=token)
-
-
 def read(client):
-    return outcome(lambda: call(client, 'KV/Range', key=b'k'))
+    return outcome(lambda: client.range(b'k'))
 
 
 def modes(cluster):
@@ -168,7 +141,7 @@ def test_noting(cluster, m1, m2, m3):
         [['', "KEY 'anonymous'", 'f']] * 3 + [['ann', "KEY 'other'", 'f']] * 3,
         'requests without permission appear in denials as not enforced',
     )
-    events = access.audit_events(m2.audit, user='ann', enforced=False)
+    events = m2.audit_events(user='ann', enforced=False)
     TAP.equal(
         [
             (event['rpc'], event['error'], event['keys'][0]['key'])
@@ -178,7 +151,7 @@ def test_noting(cluster, m1, m2, m3):
         'a request without permission is audited as not enforced',
     )
     TAP.equal(
-        read(m1.over_tls('web')),
+        read(m1.tls_client('web')),
         None,
         'a certificate without a stored user can read in permissive mode',
     )
@@ -273,23 +246,21 @@ def test_still_refused(cluster, m1, m2, m3):
         'after refused administrative requests, the permissions are unchanged and permissive mode is still on',
     )
     revoked = m1.login('ann', 'ann')
-    m1.revoke(revoked)
+    access.revoke_token(m1, revoked)
     TAP.equal(
         reads(cluster, revoked) + reads(cluster, 'forged.1'),
         [BAD_TOKEN] * 6,
         'a revoked or forged token is rejected in permissive mode',
     )
     TAP.ok(
-        read(m1.over_tls(token=cluster.token)),
+        read(m1.tls_client(token=cluster.token)),
         'permissive mode requires a certificate despite client_cert_optional',
     )
 
 
 def test_snapshot(cluster, m1, m2, m3):
     restored = (
-        Cluster(1, kind=access.Member)[0]
-        .restore(m2.save(cluster.token))
-        .start()
+        Cluster(1, console=True)[0].restore(m2.save(cluster.token)).start()
     )
     TAP.equal(
         (
@@ -305,8 +276,8 @@ def test_snapshot(cluster, m1, m2, m3):
 
 def test_enforcing(cluster, m1, m2, m3):
     ann = m1.login('ann', 'ann')
-    permitted = [member.watch(ann) for member in cluster]
-    others = [m2.watch(ann, 'other'), m3.watch('')]
+    permitted = [access.open_watch(member, ann) for member in cluster]
+    others = [access.open_watch(m2, ann, 'other'), access.open_watch(m3, '')]
     TAP.equal(
         {
             (row[1] or row[2], row[4])
@@ -352,7 +323,7 @@ def test_enforcing(cluster, m1, m2, m3):
     TAP.equal(
         writes(cluster, ann, 'other')
         + writes(cluster, '')
-        + [read(m1.over_tls('web')), outcome(lambda: m1.login('ann', 'x'))],
+        + [read(m1.tls_client('web')), outcome(lambda: m1.login('ann', 'x'))],
         [DENIED] * 3 + [NO_USER] * 3 + [DENIED, BAD_LOGIN],
         'requests without permission are refused once enforcement starts',
     )
@@ -370,7 +341,7 @@ def test_back(cluster, m1, m2, m3):
         '^42501',
         'an ordinary user cannot switch to permissive mode',
     )
-    uncertified = m1.over_tls(token=ann)
+    uncertified = m1.tls_client(token=ann)
     TAP.equal(
         read(uncertified),
         None,
@@ -423,7 +394,13 @@ def test_back(cluster, m1, m2, m3):
 def main():
     for name in 'server', 'web':
         os.chmod(CA.issue(name)[1], 0o600)
-    cluster = Cluster(3, releases.ARGS, kind=Member).start()
+    cluster = Cluster(
+        3,
+        releases.ARGS + ['--client-cert-auth', '--client-cert-optional'],
+        console=True,
+        audit=True,
+        tls=CA,
+    ).start()
     for test in (
         test_entering,
         test_noting,

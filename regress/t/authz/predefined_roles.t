@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """Roles that exist without being added, for jobs that need one right of root."""
-import os
 import subprocess
 
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import auth, put, token_of
+from claviger import error_of, pb, token_of
 from claviger.faults import injection
-from claviger.faults.injection import KV, E
 
 TAP = claviger.Tap()
 MA = 'etcdserverpb.Maintenance/'
@@ -21,12 +18,12 @@ def snapshot(client):
     stub = client.channel.unary_stream(
         '/' + MA + 'Snapshot',
         request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=E.SnapshotResponse.FromString,
+        response_deserializer=pb.SnapshotResponse.FromString,
     )
     return b''.join(
         part.blob
         for part in stub(
-            E.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]
+            pb.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]
         )
     )
 
@@ -34,23 +31,13 @@ def snapshot(client):
 def calls(client, revision):
     return {
         'Snapshot': lambda: snapshot(client),
-        'Compact': lambda: client.call(
-            KV + 'Compact',
-            E.CompactionRequest(revision=revision),
-            E.CompactionResponse,
-        ),
-        'Defragment': lambda: client.call(
-            MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse
-        ),
-        'Hash': lambda: client.call(
-            MA + 'Hash', E.HashRequest(), E.HashResponse
-        ),
-        'HashKV': lambda: client.call(
-            MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse
-        ),
-        'Put': lambda: put(client, b'a', b'x'),
-        'UserList': lambda: auth(client, 'UserList'),
-        'RoleList': lambda: auth(client, 'RoleList'),
+        'Compact': lambda: client.call('KV/Compact', revision=revision),
+        'Defragment': lambda: client.call('Maintenance/Defragment'),
+        'Hash': lambda: client.call('Maintenance/Hash'),
+        'HashKV': lambda: client.call('Maintenance/HashKV'),
+        'Put': lambda: client.put(b'a', b'x').header.revision,
+        'UserList': lambda: client.call('Auth/UserList'),
+        'RoleList': lambda: client.call('Auth/RoleList'),
     }
 
 
@@ -67,18 +54,20 @@ def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
     injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    auth(root, 'UserAdd', name='job', password='job')
+    root.call('Auth/UserAdd', name='job', password='job')
     job = claviger.Client(server, token=token_of(server, 'job', 'job'))
     for role in [None] + ROLES:
         if role:
             TAP.equal(
                 error_of(
-                    lambda: auth(root, 'UserGrantRole', user='job', role=role)
+                    lambda: root.call(
+                        'Auth/UserGrantRole', user='job', role=role
+                    )
                 ),
                 None,
                 role + ' can be granted',
             )
-        revision = put(root, b'z', b'x')
+        revision = root.put(b'z', b'x').header.revision
         found = {
             name: error_of(call) for name, call in calls(job, revision).items()
         }
@@ -93,16 +82,18 @@ def main():
             ),
         )
         if role:
-            auth(root, 'UserRevokeRole', name='job', role=role)
+            root.call('Auth/UserRevokeRole', name='job', role=role)
     TAP.ok(
         error_of(
-            lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')
+            lambda: root.call(
+                'Auth/UserGrantRole', user='job', role='clav_other'
+            )
         )
         is not None,
         'a clav_ role that is not predefined cannot be granted before it is added',
     )
     TAP.equal(
-        list(auth(root, 'RoleList').roles),
+        list(root.call('Auth/RoleList').roles),
         ['r', 'root'],
         'RoleList omits the predefined roles',
     )
@@ -110,24 +101,23 @@ def main():
         error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')
     ]
     for role in ('clav_status', 'r'):
-        auth(root, 'UserGrantRole', user='job', role=role)
+        root.call('Auth/UserGrantRole', user='job', role=role)
     TAP.equal(
         hashes(),
         [DENIED, DENIED],
         'clav_status gives no hash of keys that the user may not read',
     )
-    auth(
-        root,
-        'RoleGrantPermission',
+    root.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=injection.A.Permission(permType=0, key=b'\0', range_end=b'\0'),
+        perm=claviger.authpb.Permission(permType=0, key=b'\0', range_end=b'\0'),
     )
     TAP.equal(
         hashes(),
         [None, DENIED],
         'clav_status with READ on all keys permits HashKV, but not Hash',
     )
-    auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
+    root.call('Auth/UserGrantRole', user='job', role='clav_snapshot')
     TAP.equal(
         hashes(),
         [None, None],
@@ -135,7 +125,7 @@ def main():
     )
     dump = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'clav_dump'),
+            claviger.program('clav_dump'),
             '--endpoint',
             server.url,
             '--user',

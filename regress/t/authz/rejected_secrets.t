@@ -16,12 +16,10 @@ import string
 import urllib.request
 
 import claviger
+from claviger import audit_events, path, write
 from claviger.auth import logins
-from claviger.auth.access import audit_events
 from claviger.auth.logins import LOGINS, TOKEN_FIELDS
 from claviger.client import console
-from claviger.client.rpc import call
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 RANDOM = random.Random(1)
@@ -103,7 +101,7 @@ def configure(rules, locks_out):
             'modules = "audit_log file=%s sync=off%s";\n'
             % (AUDIT, '; auth_delay attempts=1 address_attempts=0' * locks_out)
         )
-    SERVER.set_rules(rules)
+    logins.set_rules(SERVER, rules)
 
 
 def check_hidden(name, send, secrets):
@@ -188,8 +186,7 @@ def test_known_names():
         TAP.ok(
             claviger.wait_until(
                 lambda: all(
-                    line in claviger.log_since(SERVER, position)
-                    for line in lines
+                    line in SERVER.log_since(position) for line in lines
                 )
             )
             and audit_events(AUDIT, name=shown, decision='denied')
@@ -200,9 +197,11 @@ def test_known_names():
 
 
 def test_real_tokens():
-    simple = call(
-        claviger.Client(SERVER), 'Auth/Authenticate', name='bob', password='bob'
-    ).token
+    simple = (
+        claviger.Client(SERVER)
+        .call('Auth/Authenticate', name='bob', password='bob')
+        .token
+    )
     listed = ROOT.value("SELECT fingerprint FROM tokens WHERE username = 'bob'")
     ROOT.ask("ALTER USER bob PASSWORD 'new'; REVOKE TOKEN SECRET '%s'" % OPAQUE)
     signed = '.'.join(
@@ -233,7 +232,7 @@ def test_real_tokens():
 MARKERS = itertools.count(1000)
 os.mkdir(path('audit'))
 AUDIT = path('audit/events')
-SERVER = logins.Server(['--log-level=debug', '--log-min-duration=0'])
+SERVER = logins.start_server(['--log-level=debug', '--log-min-duration=0'])
 ROOT = console.Client(SERVER)
 ROOT.ask("CREATE USER alice PASSWORD 'alice'; CREATE USER bob PASSWORD 'bob'")
 MODULE_RULES = (

@@ -11,15 +11,12 @@ import time
 import types
 
 import claviger
-from claviger import reload
-from claviger.client.rpc import auth, token_of
-from claviger.client.watch import Stream
+from claviger import Stream, reload, token_of, write
 from claviger.faults import injection
-from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 LIMIT_SECONDS = 30
-SOCKET = os.path.join(claviger._tmp, 'socket')
+SOCKET = claviger.path('socket')
 RULES = '''host root    all password
 host +barred all reject
 host /^user  all password
@@ -30,8 +27,8 @@ local trusted    trust
 
 
 def add_user(root, name):
-    auth(root, 'UserAdd', name=name, password=name)
-    auth(root, 'UserGrantRole', user=name, role='r')
+    root.call('Auth/UserAdd', name=name, password=name)
+    root.call('Auth/UserGrantRole', user=name, role='r')
 
 
 def check_end(what, client, change):
@@ -52,20 +49,20 @@ def check_end(what, client, change):
 
 def check_stored_users(server, root):
     changes = {
-        'a watch is terminated when its user is deleted': lambda name: auth(
-            root, 'UserDelete', name=name
+        'a watch is terminated when its user is deleted': lambda name: root.call(
+            'Auth/UserDelete', name=name
         ),
-        "a watch is terminated when its user's password changes": lambda name: auth(
-            root, 'UserChangePassword', name=name, password='new'
+        "a watch is terminated when its user's password changes": lambda name: root.call(
+            'Auth/UserChangePassword', name=name, password='new'
         ),
-        "a watch is terminated when its user's role is revoked": lambda name: auth(
-            root, 'UserRevokeRole', name=name, role='r'
+        "a watch is terminated when its user's role is revoked": lambda name: root.call(
+            'Auth/UserRevokeRole', name=name, role='r'
         ),
-        'a watch is terminated when its user gets a role that an HBA rule rejects': lambda name: auth(
-            root, 'UserGrantRole', user=name, role='barred'
+        'a watch is terminated when its user gets a role that an HBA rule rejects': lambda name: root.call(
+            'Auth/UserGrantRole', user=name, role='barred'
         ),
-        'a watch is terminated when its user gets a role that a module denies': lambda name: auth(
-            root, 'UserGrantRole', user=name, role='limited'
+        'a watch is terminated when its user gets a role that a module denies': lambda name: root.call(
+            'Auth/UserGrantRole', user=name, role='limited'
         ),
     }
     bystander = Stream(root)
@@ -83,7 +80,7 @@ def check_stored_users(server, root):
     check_end(
         'a watch without a token is terminated when its user gets a rejected role',
         local,
-        lambda: auth(root, 'UserGrantRole', user='trusted', role='barred'),
+        lambda: root.call('Auth/UserGrantRole', user='trusted', role='barred'),
     )
     TAP.ok(
         not bystander.is_over.is_set() and bystander.answers.empty(),
@@ -109,7 +106,7 @@ def check_grants(server):
 
 
 def main():
-    limits = os.path.join(claviger._tmp, 'limits')
+    limits = claviger.path('limits')
     write(limits, 'deny read prefix a for role limited\n')
     # naughty counts its requests in a variable
     server = claviger.Server(
@@ -123,7 +120,7 @@ def main():
     reload(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for role in ('barred', 'limited'):
-        auth(root, 'RoleAdd', name=role)
+        root.call('Auth/RoleAdd', name=role)
     check_stored_users(server, root)
     check_grants(server)
     TAP.done()

@@ -14,10 +14,10 @@ import sys
 import grpc
 
 import claviger
+from claviger import authpb, pb, protos
 from claviger.client import console, jsonclient
+from claviger.client.rpc import rpc_of
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 
 ANSWERS = {
@@ -56,21 +56,21 @@ def make_certificates(directory):
 
 
 def txn(compare=(), success=(), failure=()):
-    return E.TxnRequest(compare=compare, success=success, failure=failure)
+    return pb.TxnRequest(compare=compare, success=success, failure=failure)
 
 
 def op_put(key, **more):
-    return E.RequestOp(request_put=E.PutRequest(key=key, value=b'v', **more))
+    return pb.RequestOp(request_put=pb.PutRequest(key=key, value=b'v', **more))
 
 
 def op_range(key, end=b''):
-    return E.RequestOp(request_range=E.RangeRequest(key=key, range_end=end))
+    return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end))
 
 
 def exists(key, end=b''):
-    return E.Compare(
-        result=E.Compare.GREATER,
-        target=E.Compare.VERSION,
+    return pb.Compare(
+        result=pb.Compare.GREATER,
+        target=pb.Compare.VERSION,
         key=key,
         version=0,
         range_end=end,
@@ -85,21 +85,21 @@ KV, CL, MA, AU = (
 )
 LE = 'etcdserverpb.Lease/'
 LO, EL = 'v3lockpb.Lock/', 'v3electionpb.Election/'
-H = P['health']
-L = P['v3lockpb']
-C = P['v3electionpb']
+H = protos['health']
+L = protos['v3lockpb']
+C = protos['v3electionpb']
 
 
-def simple(service, method, request, response):
-    return lambda client, env: client.call(service + method, request, response)
+def simple(service, method, request):
+    return lambda client, env: client.call(service + method, request)
 
 
 def rng(**fields):
-    return simple(KV, 'Range', E.RangeRequest(**fields), E.RangeResponse)
+    return simple(KV, 'Range', pb.RangeRequest(**fields))
 
 
 def put(**fields):
-    return simple(KV, 'Put', E.PutRequest(value=b'v', **fields), E.PutResponse)
+    return simple(KV, 'Put', pb.PutRequest(value=b'v', **fields))
 
 
 class Refused(grpc.RpcError):
@@ -123,10 +123,7 @@ class Refused(grpc.RpcError):
 def watch(**fields):
     def run(client, env):
         answer = client.first(
-            'etcdserverpb.Watch/Watch',
-            E.WatchRequest(create_request=E.WatchCreateRequest(**fields)),
-            E.WatchResponse,
-            True,
+            'Watch/Watch', create_request=pb.WatchCreateRequest(**fields)
         )
         if answer.canceled:
             assert answer.created and answer.watch_id == -1, answer
@@ -136,9 +133,7 @@ def watch(**fields):
 
 
 def range_stream(**fields):
-    return lambda client, env: client.stream(
-        KV + 'RangeStream', E.RangeRequest(**fields), E.RangeStreamResponse
-    )
+    return lambda client, env: client.stream('KV/RangeStream', **fields)
 
 
 def health_watch(client, env):
@@ -163,26 +158,19 @@ def health_watch(client, env):
 
 
 def delete(**fields):
-    return simple(
-        KV, 'DeleteRange', E.DeleteRangeRequest(**fields), E.DeleteRangeResponse
-    )
+    return simple(KV, 'DeleteRange', pb.DeleteRangeRequest(**fields))
 
 
 def transaction(**fields):
-    return simple(KV, 'Txn', txn(**fields), E.TxnResponse)
+    return simple(KV, 'Txn', txn(**fields))
 
 
 def compact(client, env):
-    return client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=env.bump_revision()),
-        E.CompactionResponse,
-    )
+    return client.call('KV/Compact', revision=env.bump_revision())
 
 
 def auth(method, request):
-    name = method if method.startswith('Auth') else 'Auth' + method
-    return simple(AU, method, request, getattr(E, name + 'Response'))
+    return simple(AU, method, request)
 
 
 # leases by what hangs on them: the role may read and write a5, only write w1,
@@ -203,17 +191,9 @@ def queue_case(name, call, leader=None):
     """Nobody stands in the queue; or one does."""
 
     def run(client, env):
-        env.root.call(
-            KV + 'DeleteRange',
-            E.DeleteRangeRequest(key=name + b'/', range_end=name + b'0'),
-            E.DeleteRangeResponse,
-        )
+        env.root.delete(name + b'/', range_end=name + b'0')
         if leader is not None:
-            env.root.call(
-                KV + 'Put',
-                E.PutRequest(key=name + b'/1', value=leader),
-                E.PutResponse,
-            )
+            env.root.put(name + b'/1', leader)
         return call()(client, env)
 
     return run
@@ -221,19 +201,12 @@ def queue_case(name, call, leader=None):
 
 def proclaim(name):
     def run(client, env):
-        revision = env.root.call(
-            KV + 'Put', E.PutRequest(key=name + b'/1'), E.PutResponse
-        ).header.revision
-        kvs = env.root.call(
-            KV + 'Range', E.RangeRequest(key=name + b'/1'), E.RangeResponse
-        ).kvs
+        revision = env.root.put(name + b'/1').header.revision
+        kvs = env.root.range(name + b'/1').kvs
         assert kvs[0].mod_revision == revision
         return client.call(
-            EL + 'Proclaim',
-            C.ProclaimRequest(
-                leader=C.LeaderKey(key=name + b'/1', rev=kvs[0].create_revision)
-            ),
-            C.ProclaimResponse,
+            'v3electionpb.Election/Proclaim',
+            leader=C.LeaderKey(key=name + b'/1', rev=kvs[0].create_revision),
         )
 
     return run
@@ -243,28 +216,22 @@ def observe(name):
     """The first answer; the stream goes on for ever."""
 
     def run(client, env):
-        env.root.call(KV + 'Put', E.PutRequest(key=name + b'/1'), E.PutResponse)
-        client.first(
-            EL + 'Observe', C.LeaderRequest(name=name), C.LeaderResponse, False
-        )
+        env.root.put(name + b'/1')
+        client.first('v3electionpb.Election/Observe', name=name)
 
     return run
 
 
 def keep_alive(lease):
-    return lambda client, env: client.stream(
-        LE + 'LeaseKeepAlive',
-        E.LeaseKeepAliveRequest(ID=lease),
-        E.LeaseKeepAliveResponse,
-    )
+    return lambda client, env: client.stream('Lease/LeaseKeepAlive', ID=lease)
 
 
-NESTED_PUT = E.RequestOp(request_txn=txn(success=[op_put(b'z1')]))
-NESTED_COMPARE = E.RequestOp(
+NESTED_PUT = pb.RequestOp(request_txn=txn(success=[op_put(b'z1')]))
+NESTED_COMPARE = pb.RequestOp(
     request_txn=txn(compare=[exists(b'z1')], success=[op_put(b'a1')])
 )
-PERMISSION = P['authpb'].Permission(
-    permType=P['authpb'].Permission.READ, key=b'x', range_end=b'y'
+PERMISSION = authpb.Permission(
+    permType=authpb.Permission.READ, key=b'x', range_end=b'y'
 )
 
 CASES = {
@@ -310,67 +277,55 @@ CASES = {
         success=[op_put(b'w1', prev_kv=True)]
     ),
     'compact': compact,
-    'member-list': simple(
-        CL, 'MemberList', E.MemberListRequest(), E.MemberListResponse
-    ),
-    'status': simple(MA, 'Status', E.StatusRequest(), E.StatusResponse),
+    'member-list': simple(CL, 'MemberList', pb.MemberListRequest()),
+    'status': simple(MA, 'Status', pb.StatusRequest()),
     'health-check': simple(
-        'grpc.health.v1.Health/',
-        'Check',
-        H.HealthCheckRequest(),
-        H.HealthCheckResponse,
+        'grpc.health.v1.Health/', 'Check', H.HealthCheckRequest()
     ),
     'health-list': simple(
-        'grpc.health.v1.Health/',
-        'List',
-        H.HealthListRequest(),
-        H.HealthListResponse,
+        'grpc.health.v1.Health/', 'List', H.HealthListRequest()
     ),
-    'auth-status': auth('AuthStatus', E.AuthStatusRequest()),
+    'auth-status': auth('AuthStatus', pb.AuthStatusRequest()),
     'authenticate': simple(
-        AU,
-        'Authenticate',
-        E.AuthenticateRequest(name='role', password='role'),
-        E.AuthenticateResponse,
+        AU, 'Authenticate', pb.AuthenticateRequest(name='role', password='role')
     ),
     'user-add': auth(
-        'UserAdd', E.AuthUserAddRequest(name='new', password='new')
+        'UserAdd', pb.AuthUserAddRequest(name='new', password='new')
     ),
-    'user-get-role': auth('UserGet', E.AuthUserGetRequest(name='role')),
-    'user-get-norole': auth('UserGet', E.AuthUserGetRequest(name='norole')),
-    'user-list': auth('UserList', E.AuthUserListRequest()),
+    'user-get-role': auth('UserGet', pb.AuthUserGetRequest(name='role')),
+    'user-get-norole': auth('UserGet', pb.AuthUserGetRequest(name='norole')),
+    'user-list': auth('UserList', pb.AuthUserListRequest()),
     'user-change-password': auth(
         'UserChangePassword',
-        E.AuthUserChangePasswordRequest(name='victim', password='x'),
+        pb.AuthUserChangePasswordRequest(name='victim', password='x'),
     ),
     'user-grant-role': auth(
-        'UserGrantRole', E.AuthUserGrantRoleRequest(user='victim', role='spare')
+        'UserGrantRole',
+        pb.AuthUserGrantRoleRequest(user='victim', role='spare'),
     ),
     'user-revoke-role': auth(
         'UserRevokeRole',
-        E.AuthUserRevokeRoleRequest(name='victim', role='kept'),
+        pb.AuthUserRevokeRoleRequest(name='victim', role='kept'),
     ),
-    'user-delete': auth('UserDelete', E.AuthUserDeleteRequest(name='victim')),
-    'role-add': auth('RoleAdd', E.AuthRoleAddRequest(name='newrole')),
-    'role-get': auth('RoleGet', E.AuthRoleGetRequest(role='r')),
-    'role-list': auth('RoleList', E.AuthRoleListRequest()),
+    'user-delete': auth('UserDelete', pb.AuthUserDeleteRequest(name='victim')),
+    'role-add': auth('RoleAdd', pb.AuthRoleAddRequest(name='newrole')),
+    'role-get': auth('RoleGet', pb.AuthRoleGetRequest(role='r')),
+    'role-list': auth('RoleList', pb.AuthRoleListRequest()),
     'role-grant-permission': auth(
         'RoleGrantPermission',
-        E.AuthRoleGrantPermissionRequest(name='spare', perm=PERMISSION),
+        pb.AuthRoleGrantPermissionRequest(name='spare', perm=PERMISSION),
     ),
     'role-revoke-permission': auth(
         'RoleRevokePermission',
-        E.AuthRoleRevokePermissionRequest(role='kept', key=b'k'),
+        pb.AuthRoleRevokePermissionRequest(role='kept', key=b'k'),
     ),
-    'role-delete': auth('RoleDelete', E.AuthRoleDeleteRequest(role='spare')),
-    'auth-enable': auth('AuthEnable', E.AuthEnableRequest()),
-    'auth-disable': auth('AuthDisable', E.AuthDisableRequest()),
+    'role-delete': auth('RoleDelete', pb.AuthRoleDeleteRequest(role='spare')),
+    'auth-enable': auth('AuthEnable', pb.AuthEnableRequest()),
+    'auth-disable': auth('AuthDisable', pb.AuthDisableRequest()),
     'range-stream': range_stream(key=b'a1'),
     'range-stream-outside': range_stream(key=b'a', range_end=b'c'),
     'range-stream-future': range_stream(key=b'z', revision=1 << 40),
-    'watch-nothing': lambda c, env: c.stream(
-        'etcdserverpb.Watch/Watch', E.WatchRequest(), E.WatchResponse, 0.3
-    ),
+    'watch-nothing': lambda c, env: c.stream('Watch/Watch', timeout=0.3),
     'watch-inside': watch(key=b'a1'),
     'watch-span-inside': watch(key=b'a', range_end=b'b', prev_kv=True),
     'watch-outside': watch(key=b'c'),
@@ -380,44 +335,19 @@ CASES = {
     'watch-write-only-key': watch(key=b'w1'),
     'watch-whole': watch(key=b'\0', range_end=b'\0'),
     'watch-empty-key': watch(key=b''),
-    'lease-grant': simple(
-        LE, 'LeaseGrant', E.LeaseGrantRequest(TTL=10), E.LeaseGrantResponse
-    ),
+    'lease-grant': simple(LE, 'LeaseGrant', pb.LeaseGrantRequest(TTL=10)),
     'lease-revoke-without-keys': lease_case(
-        (EMPTY,),
-        simple(
-            LE,
-            'LeaseRevoke',
-            E.LeaseRevokeRequest(ID=EMPTY),
-            E.LeaseRevokeResponse,
-        ),
+        (EMPTY,), simple(LE, 'LeaseRevoke', pb.LeaseRevokeRequest(ID=EMPTY))
     ),
     'lease-revoke-own': lease_case(
-        (OWN,),
-        simple(
-            LE,
-            'LeaseRevoke',
-            E.LeaseRevokeRequest(ID=OWN),
-            E.LeaseRevokeResponse,
-        ),
+        (OWN,), simple(LE, 'LeaseRevoke', pb.LeaseRevokeRequest(ID=OWN))
     ),
     'lease-revoke-others': lease_case(
-        (OTHERS,),
-        simple(
-            LE,
-            'LeaseRevoke',
-            E.LeaseRevokeRequest(ID=OTHERS),
-            E.LeaseRevokeResponse,
-        ),
+        (OTHERS,), simple(LE, 'LeaseRevoke', pb.LeaseRevokeRequest(ID=OTHERS))
     ),
     'lease-revoke-read-only-key': lease_case(
         (READ_ONLY,),
-        simple(
-            LE,
-            'LeaseRevoke',
-            E.LeaseRevokeRequest(ID=READ_ONLY),
-            E.LeaseRevokeResponse,
-        ),
+        simple(LE, 'LeaseRevoke', pb.LeaseRevokeRequest(ID=READ_ONLY)),
     ),
     'lease-keep-alive-unknown': keep_alive(1),
     'lease-keep-alive-without-keys': lease_case((EMPTY,), keep_alive(EMPTY)),
@@ -428,20 +358,12 @@ CASES = {
     ),
     'lease-time-to-live': lease_case(
         (OTHERS,),
-        simple(
-            LE,
-            'LeaseTimeToLive',
-            E.LeaseTimeToLiveRequest(ID=OTHERS),
-            E.LeaseTimeToLiveResponse,
-        ),
+        simple(LE, 'LeaseTimeToLive', pb.LeaseTimeToLiveRequest(ID=OTHERS)),
     ),
     'lease-time-to-live-keys-own': lease_case(
         (OWN,),
         simple(
-            LE,
-            'LeaseTimeToLive',
-            E.LeaseTimeToLiveRequest(ID=OWN, keys=True),
-            E.LeaseTimeToLiveResponse,
+            LE, 'LeaseTimeToLive', pb.LeaseTimeToLiveRequest(ID=OWN, keys=True)
         ),
     ),
     'lease-time-to-live-keys-others': lease_case(
@@ -449,8 +371,7 @@ CASES = {
         simple(
             LE,
             'LeaseTimeToLive',
-            E.LeaseTimeToLiveRequest(ID=OTHERS, keys=True),
-            E.LeaseTimeToLiveResponse,
+            pb.LeaseTimeToLiveRequest(ID=OTHERS, keys=True),
         ),
     ),
     'lease-time-to-live-keys-write-only-key': lease_case(
@@ -458,21 +379,15 @@ CASES = {
         simple(
             LE,
             'LeaseTimeToLive',
-            E.LeaseTimeToLiveRequest(ID=WRITE_ONLY, keys=True),
-            E.LeaseTimeToLiveResponse,
+            pb.LeaseTimeToLiveRequest(ID=WRITE_ONLY, keys=True),
         ),
     ),
     'lease-leases-own': lease_case(
         (EMPTY, OWN, READ_ONLY),
-        simple(
-            LE, 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ),
+        simple(LE, 'LeaseLeases', pb.LeaseLeasesRequest()),
     ),
     'lease-leases-others': lease_case(
-        (EMPTY, OWN, OTHERS),
-        simple(
-            LE, 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ),
+        (EMPTY, OWN, OTHERS), simple(LE, 'LeaseLeases', pb.LeaseLeasesRequest())
     ),
     'put-with-own-lease': lease_case((OWN,), put(key=b'a1', lease=OWN)),
     'put-with-others-lease': lease_case(
@@ -482,74 +397,42 @@ CASES = {
         (OTHERS,), transaction(success=[op_put(b'a1', lease=OTHERS)])
     ),
     'member-add': simple(
-        CL,
-        'MemberAdd',
-        E.MemberAddRequest(peerURLs=['http://localhost:2380']),
-        E.MemberAddResponse,
+        CL, 'MemberAdd', pb.MemberAddRequest(peerURLs=['http://localhost:2380'])
     ),
-    'member-remove': simple(
-        CL, 'MemberRemove', E.MemberRemoveRequest(ID=1), E.MemberRemoveResponse
-    ),
-    'member-update': simple(
-        CL, 'MemberUpdate', E.MemberUpdateRequest(ID=1), E.MemberUpdateResponse
-    ),
+    'member-remove': simple(CL, 'MemberRemove', pb.MemberRemoveRequest(ID=1)),
+    'member-update': simple(CL, 'MemberUpdate', pb.MemberUpdateRequest(ID=1)),
     'member-promote': simple(
-        CL,
-        'MemberPromote',
-        E.MemberPromoteRequest(ID=1),
-        E.MemberPromoteResponse,
+        CL, 'MemberPromote', pb.MemberPromoteRequest(ID=1)
     ),
-    'alarm': simple(MA, 'Alarm', E.AlarmRequest(), E.AlarmResponse),
+    'alarm': simple(MA, 'Alarm', pb.AlarmRequest()),
     'alarm-deactivate': simple(
         MA,
         'Alarm',
-        E.AlarmRequest(action=E.AlarmRequest.DEACTIVATE, alarm=E.NOSPACE),
-        E.AlarmResponse,
+        pb.AlarmRequest(action=pb.AlarmRequest.DEACTIVATE, alarm=pb.NOSPACE),
     ),
-    'defragment': simple(
-        MA, 'Defragment', E.DefragmentRequest(), E.DefragmentResponse
-    ),
-    'hash': simple(MA, 'Hash', E.HashRequest(), E.HashResponse),
-    'hash-kv': simple(MA, 'HashKV', E.HashKVRequest(), E.HashKVResponse),
-    'snapshot': lambda c, env: c.stream(
-        MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse
-    ),
-    'move-leader': simple(
-        MA, 'MoveLeader', E.MoveLeaderRequest(targetID=1), E.MoveLeaderResponse
-    ),
+    'defragment': simple(MA, 'Defragment', pb.DefragmentRequest()),
+    'hash': simple(MA, 'Hash', pb.HashRequest()),
+    'hash-kv': simple(MA, 'HashKV', pb.HashKVRequest()),
+    'snapshot': lambda c, env: c.stream('Maintenance/Snapshot'),
+    'move-leader': simple(MA, 'MoveLeader', pb.MoveLeaderRequest(targetID=1)),
     'follow_state': simple(
-        'clavigerpb.Migration/',
-        'Follow',
-        P['clavigerpb'].FollowRequest(),
-        P['clavigerpb'].FollowResponse,
+        'clavigerpb.Migration/', 'Follow', protos['clavigerpb'].FollowRequest()
     ),
     'downgrade': simple(
-        MA,
-        'Downgrade',
-        E.DowngradeRequest(action=E.DowngradeRequest.CANCEL),
-        E.DowngradeResponse,
+        MA, 'Downgrade', pb.DowngradeRequest(action=pb.DowngradeRequest.CANCEL)
     ),
     'lock': queue_case(
-        b'a-lock',
-        lambda: simple(
-            LO, 'Lock', L.LockRequest(name=b'a-lock'), L.LockResponse
-        ),
+        b'a-lock', lambda: simple(LO, 'Lock', L.LockRequest(name=b'a-lock'))
     ),
     'lock-others': queue_case(
-        b'z-lock',
-        lambda: simple(
-            LO, 'Lock', L.LockRequest(name=b'z-lock'), L.LockResponse
-        ),
+        b'z-lock', lambda: simple(LO, 'Lock', L.LockRequest(name=b'z-lock'))
     ),
     'lock-with-own-lease': lease_case(
         (OWN,),
         queue_case(
             b'a-lock',
             lambda: simple(
-                LO,
-                'Lock',
-                L.LockRequest(name=b'a-lock', lease=OWN),
-                L.LockResponse,
+                LO, 'Lock', L.LockRequest(name=b'a-lock', lease=OWN)
             ),
         ),
     ),
@@ -558,64 +441,45 @@ CASES = {
         queue_case(
             b'a-lock',
             lambda: simple(
-                LO,
-                'Lock',
-                L.LockRequest(name=b'a-lock', lease=OTHERS),
-                L.LockResponse,
+                LO, 'Lock', L.LockRequest(name=b'a-lock', lease=OTHERS)
             ),
         ),
     ),
-    'unlock': simple(
-        LO, 'Unlock', L.UnlockRequest(key=b'a-lock/1'), L.UnlockResponse
-    ),
-    'unlock-others': simple(
-        LO, 'Unlock', L.UnlockRequest(key=b'z-lock/1'), L.UnlockResponse
-    ),
+    'unlock': simple(LO, 'Unlock', L.UnlockRequest(key=b'a-lock/1')),
+    'unlock-others': simple(LO, 'Unlock', L.UnlockRequest(key=b'z-lock/1')),
     'campaign': queue_case(
         b'a-vote',
         lambda: simple(
-            EL,
-            'Campaign',
-            C.CampaignRequest(name=b'a-vote', value=b'v'),
-            C.CampaignResponse,
+            EL, 'Campaign', C.CampaignRequest(name=b'a-vote', value=b'v')
         ),
     ),
     'campaign-others': queue_case(
         b'z-vote',
         lambda: simple(
-            EL,
-            'Campaign',
-            C.CampaignRequest(name=b'z-vote', value=b'v'),
-            C.CampaignResponse,
+            EL, 'Campaign', C.CampaignRequest(name=b'z-vote', value=b'v')
         ),
     ),
     'proclaim': proclaim(b'a-vote'),
     'proclaim-others': proclaim(b'z-vote'),
     'leader': queue_case(
         b'a-vote',
-        lambda: simple(
-            EL, 'Leader', C.LeaderRequest(name=b'a-vote'), C.LeaderResponse
-        ),
+        lambda: simple(EL, 'Leader', C.LeaderRequest(name=b'a-vote')),
         b'leader',
     ),
     'leader-others': queue_case(
         b'z-vote',
-        lambda: simple(
-            EL, 'Leader', C.LeaderRequest(name=b'z-vote'), C.LeaderResponse
-        ),
+        lambda: simple(EL, 'Leader', C.LeaderRequest(name=b'z-vote')),
         b'leader',
     ),
     'resign': simple(
         EL,
         'Resign',
         C.ResignRequest(leader=C.LeaderKey(key=b'a-vote/1', rev=1)),
-        C.ResignResponse,
     ),
     'resign-others': simple(
         EL,
         'Resign',
         C.ResignRequest(leader=C.LeaderKey(key=b'z-vote/1', rev=1)),
-        C.ResignResponse,
     ),
     'observe': observe(b'a-vote'),
     'observe-others': observe(b'z-vote'),
@@ -660,9 +524,12 @@ class Recorder:
             self.paths.append('grpc.health.v1.Health/Watch')
         if name not in ('call', 'stream', 'first'):
             return attribute
-        return lambda path, *rest: self.paths.append(path) or attribute(
-            path, *rest
-        )
+
+        def record(method, *rest, **fields):
+            self.paths.append(rpc_of(method).path)
+            return attribute(method, *rest, **fields)
+
+        return record
 
 
 class Environment:
@@ -671,89 +538,53 @@ class Environment:
     def __init__(self, root):
         self.root = root
 
-    def quietly(self, method, request, response):
+    def quietly(self, method, request):
         try:
-            self.root.call(method, request, response)
+            self.root.call(method, request)
         except grpc.RpcError as error:
             assert error.code() == grpc.StatusCode.FAILED_PRECONDITION, error
 
     def prepare(self):
         q = self.quietly
         for key in (b'a1', b'a2', b'q1', b'w1', b'z1'):
-            self.root.call(
-                KV + 'Put', E.PutRequest(key=key, value=b'1'), E.PutResponse
-            )
+            self.root.put(key, b'1')
         for name in ('new', 'victim'):
-            q(
-                AU + 'UserDelete',
-                E.AuthUserDeleteRequest(name=name),
-                E.AuthUserDeleteResponse,
-            )
+            q(AU + 'UserDelete', pb.AuthUserDeleteRequest(name=name))
         for name in ('newrole', 'spare', 'kept'):
-            q(
-                AU + 'RoleDelete',
-                E.AuthRoleDeleteRequest(role=name),
-                E.AuthRoleDeleteResponse,
-            )
+            q(AU + 'RoleDelete', pb.AuthRoleDeleteRequest(role=name))
         q(
             AU + 'UserAdd',
-            E.AuthUserAddRequest(
-                name='victim',
-                options=P['authpb'].UserAddOptions(no_password=True),
+            pb.AuthUserAddRequest(
+                name='victim', options=authpb.UserAddOptions(no_password=True)
             ),
-            E.AuthUserAddResponse,
         )
-        q(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name='spare'),
-            E.AuthRoleAddResponse,
-        )
-        q(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name='kept'),
-            E.AuthRoleAddResponse,
-        )
+        q(AU + 'RoleAdd', pb.AuthRoleAddRequest(name='spare'))
+        q(AU + 'RoleAdd', pb.AuthRoleAddRequest(name='kept'))
         q(
             AU + 'RoleGrantPermission',
-            E.AuthRoleGrantPermissionRequest(
-                name='kept', perm=P['authpb'].Permission(key=b'k')
+            pb.AuthRoleGrantPermissionRequest(
+                name='kept', perm=authpb.Permission(key=b'k')
             ),
-            E.AuthRoleGrantPermissionResponse,
         )
         q(
             AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user='victim', role='kept'),
-            E.AuthUserGrantRoleResponse,
+            pb.AuthUserGrantRoleRequest(user='victim', role='kept'),
         )
 
     def leases(self, ids):
         """These leases with their keys, and none of the others."""
         for lease in (EMPTY, *LEASED):
             try:
-                self.root.call(
-                    LE + 'LeaseRevoke',
-                    E.LeaseRevokeRequest(ID=lease),
-                    E.LeaseRevokeResponse,
-                )
+                self.root.call('Lease/LeaseRevoke', ID=lease)
             except grpc.RpcError as error:
                 assert error.code() == grpc.StatusCode.NOT_FOUND, error
         for lease in ids:
-            self.root.call(
-                LE + 'LeaseGrant',
-                E.LeaseGrantRequest(ID=lease, TTL=100),
-                E.LeaseGrantResponse,
-            )
+            self.root.call('Lease/LeaseGrant', ID=lease, TTL=100)
             if lease in LEASED:
-                self.root.call(
-                    KV + 'Put',
-                    E.PutRequest(key=LEASED[lease], lease=lease),
-                    E.PutResponse,
-                )
+                self.root.put(LEASED[lease], lease=lease)
 
     def bump_revision(self):
-        answer = self.root.call(
-            KV + 'Put', E.PutRequest(key=b'bump', value=b'1'), E.PutResponse
-        )
+        answer = self.root.put(b'bump', b'1')
         return answer.header.revision
 
 
@@ -778,38 +609,22 @@ def outcome(call, client, env):
 
 def set_up(root):
     for name in ('root', 'norole', 'role', 'auditor'):
-        root.call(
-            AU + 'UserAdd',
-            E.AuthUserAddRequest(name=name, password=name),
-            E.AuthUserAddResponse,
-        )
+        root.call('Auth/UserAdd', name=name, password=name)
     for name in ('root', 'r'):
-        root.call(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name=name),
-            E.AuthRoleAddResponse,
-        )
-    T = P['authpb'].Permission
+        root.call('Auth/RoleAdd', name=name)
+    T = authpb.Permission
     for perm in (
         T(permType=T.READWRITE, key=b'a', range_end=b'b'),
         T(permType=T.WRITE, key=b'w1'),
         T(permType=T.READ, key=b'q1'),
     ):
-        root.call(
-            AU + 'RoleGrantPermission',
-            E.AuthRoleGrantPermissionRequest(name='r', perm=perm),
-            E.AuthRoleGrantPermissionResponse,
-        )
+        root.call('Auth/RoleGrantPermission', name='r', perm=perm)
     for user, role in (
         ('root', 'root'),
         ('role', 'r'),
         ('auditor', 'clav_auditor'),
     ):
-        root.call(
-            AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user=user, role=role),
-            E.AuthUserGrantRoleResponse,
-        )
+        root.call('Auth/UserGrantRole', user=user, role=role)
 
 
 def main():
@@ -834,13 +649,13 @@ def main():
         # no path, or nothing that comes back
         rows = [row for row in rows if row[0] not in NOT_IN_JSON]
 
-    certs = os.path.join(claviger._tmp, 'certs')
+    certs = claviger.path('certs')
     os.mkdir(certs)
     make_certificates(certs)
     path = lambda name: os.path.join(certs, name)
-    server = console.Server(
-        tls=True,
-        args=[
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--cert-file',
             path('server.crt'),
             '--key-file',
@@ -849,6 +664,8 @@ def main():
             path('ca.crt'),
             '--client-cert-auth',
         ],
+        scheme='https',
+        console=True,
     ).start()
 
     def client(cn='nameless', token=None, client_class=client_class):
@@ -857,11 +674,7 @@ def main():
         )
 
     def log_in(name, client_class=client_class):
-        answer = client().call(
-            AU + 'Authenticate',
-            E.AuthenticateRequest(name=name, password=name),
-            E.AuthenticateResponse,
-        )
+        answer = client().call('Auth/Authenticate', name=name, password=name)
         return client(token=answer.token, client_class=client_class)
 
     root = client(client_class=claviger.Client)
@@ -913,9 +726,7 @@ def main():
     env.root = log_in('root', claviger.Client)
     run_permissive('anon', Recorder(client()))
     run_permissive('norole', Recorder(log_in('norole')))
-    env.root.call(
-        AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse
-    )
+    env.root.call('Auth/AuthEnable')
     run('anon', client())
     run('bad', client(token='notAToken.17'))
     run('norole', log_in('norole'))

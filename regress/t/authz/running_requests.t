@@ -9,17 +9,15 @@ import signal
 import grpc
 
 import claviger
-from claviger.client import console, rpc
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
-from claviger.faults import injection
+from claviger import Stream
+from claviger.client import console
 
 TAP = claviger.Tap()
-L = injection.P['v3lockpb']
+L = claviger.protos['v3lockpb']
 POOL = concurrent.futures.ThreadPoolExecutor()
 STOP = ('ring-completion-taken', 'stop')
 PINNED = ('store-pinned', 'stop')
-POINTS = injection.Points([STOP, PINNED])
+POINTS = claviger.Points([STOP, PINNED])
 DENIED = 'etcdserver: permission denied'
 
 
@@ -34,7 +32,7 @@ def new_user(name):
     root.ask("CREATE USER %s PASSWORD 'p' IN ROLE app" % name)
     client = claviger.Client(server)
     return client.with_token(
-        rpc.auth(client, 'Authenticate', name=name, password='p').token
+        client.call('Auth/Authenticate', name=name, password='p').token
     )
 
 
@@ -56,10 +54,7 @@ def lock(client, name, lease):
     """The text of the error, or None."""
     error = claviger.error_of(
         lambda: client.call(
-            'v3lockpb.Lock/Lock',
-            L.LockRequest(name=name, lease=lease),
-            L.LockResponse,
-            30,
+            'v3lockpb.Lock/Lock', name=name, lease=lease, timeout=30
         )
     )
     return error and error[1]
@@ -69,7 +64,7 @@ def test_gap():
     watch = watch_of(new_user('gap'))
     backend = backend_of('gap')
     os.kill(backend, signal.SIGSTOP)
-    assert claviger.wait_until(lambda: injection.is_stopped(backend))
+    assert claviger.wait_until(lambda: claviger.is_stopped(backend))
     root.ask("REVOKE app FROM gap; PUT 'app/k' 'secret'; GRANT app TO gap")
     os.kill(backend, signal.SIGCONT)
     TAP.like(
@@ -82,7 +77,7 @@ def test_gap():
 def test_held_lock():
     client = new_user('locker')
     first, second = (
-        call(client, 'Lease/LeaseGrant', TTL=9000).ID for _ in range(2)
+        client.call('Lease/LeaseGrant', TTL=9000).ID for _ in range(2)
     )
     TAP.equal(
         lock(client, b'app/lock', first),
@@ -104,11 +99,11 @@ def test_held_lock():
 
 def test_free_lock():
     client = new_user('late')
-    lease = call(client, 'Lease/LeaseGrant', TTL=9000).ID
+    lease = client.call('Lease/LeaseGrant', TTL=9000).ID
     backend = backend_of('late')
     POINTS.arm(*STOP, backend)
     waiter = POOL.submit(lock, client, b'app/free', lease)
-    assert claviger.wait_until(lambda: injection.is_stopped(backend))
+    assert claviger.wait_until(lambda: claviger.is_stopped(backend))
     root.ask('REVOKE app FROM late')
     os.kill(backend, signal.SIGCONT)
     TAP.equal(
@@ -122,15 +117,14 @@ def test_predicted_write():
     """The backend itself answers a large Txn that changes nothing.  Revoke the
     role at each of its reads of the store in turn."""
     client, other = new_user('writer'), new_user('other')
-    call(client, 'KV/Put', key=b'app/k')
+    client.put(b'app/k')
     backend = backend_of('writer')
 
     def swap():
         """It reads no value, because the encryption of values is a second
         check."""
         try:
-            response = call(
-                client,
+            response = client.call(
                 'KV/Txn',
                 compare=[dict(key=b'app/k', target='VERSION', version=0)],
                 success=[
@@ -146,16 +140,16 @@ def test_predicted_write():
 
     def swap_revoked_at(npins):
         root.ask('GRANT app TO writer')
-        call(other, 'KV/DeleteRange', key=b'app/secret')
+        other.delete(b'app/secret')
         armed = POINTS.arm(*PINNED, backend)
         result = POOL.submit(swap)
         for i in range(npins):
             if i > 0:
                 POINTS.arm(*PINNED, backend)
                 os.kill(backend, signal.SIGCONT)
-            assert injection.wait_for(
+            assert claviger.wait_until(
                 lambda: not os.path.exists(armed)
-                and injection.is_stopped(backend)
+                and claviger.is_stopped(backend)
             )
         root.ask("REVOKE app FROM writer; PUT 'app/secret' 'v'")
         os.kill(backend, signal.SIGCONT)
@@ -169,9 +163,11 @@ def test_predicted_write():
     )
 
 
-server = console.Server(env=POINTS.env()).start()
+server = claviger.Server(
+    claviger.CHEAP_LOGINS, env=POINTS.env(), console=True
+).start()
 early = watch_of(claviger.Client(server, token='never.1'))
-server.set_up()
+console.set_up(server)
 root = console.Client(server)
 root.ask(
     "CREATE ROLE app; GRANT ALL ON PREFIX 'app/' TO app; PUT 'app/k' 'secret'"

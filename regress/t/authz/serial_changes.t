@@ -14,8 +14,8 @@ import random
 import grpc
 
 import claviger
+from claviger import Cluster
 from claviger.auth import access
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(int(os.environ.get('SEED', 1)))
@@ -326,10 +326,10 @@ def test_audit(cluster):
         "CREATE ROLE x, y; CREATE USER eve PASSWORD 'pw' IN ROLE x; GRANT ALL ON KEY 'k' TO y; "
         "REVOKE WRITE ON KEY 'k' FROM y; DROP USER eve"
     )
-    access.audit_events(
+    claviger.audit_events(
         cluster[0].audit, rpc='Auth/UserDelete', target_user='eve'
     )
-    events = access.audit_events(cluster[0].audit, **{'class': 'auth'})[-7:]
+    events = claviger.audit_events(cluster[0].audit, **{'class': 'auth'})[-7:]
     TAP.equal(
         [
             ' '.join(
@@ -364,14 +364,14 @@ def test_audit_of_many_parts(cluster):
         % ', '.join('many%d' % i for i in range(3000))
     )
     TAP.ok(
-        access.audit_events(cluster[0].audit, target_role='last_one')
+        claviger.audit_events(cluster[0].audit, target_role='last_one')
         and claviger.metric(cluster[0], 'claviger_audit_lost_total') == 0,
         'a long statement loses no audit events',
     )
 
 
 def start(size):
-    cluster = Cluster(size, ['--election-timeout=2000'], kind=access.Member)
+    cluster = Cluster(size, ['--election-timeout=2000'], console=True)
     for member in cluster:
         member.audit = os.path.join(member.dir, 'audit')
         member.args += ['--modules=audit_log only=auth file=' + member.audit]

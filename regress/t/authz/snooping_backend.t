@@ -13,11 +13,9 @@ import re
 import threading
 
 import claviger
+from claviger import Cluster, pb
 from claviger.auth import access
-from claviger.client import rpc
-from claviger.client.rpc import call, pb
 from claviger.faults import injection
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SLOTS = 150  # more than the server has
@@ -40,15 +38,6 @@ SECRETS = {
     'gone',
     'neighbour',
 }
-
-
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        del self.env['CLAVIGER_INJECT']  # it would turn the sandbox off
-
-    def program(self):
-        return os.path.join(claviger.BUILDDIR, 'evil', 'snoop')
 
 
 def marked(tag):
@@ -82,8 +71,8 @@ def use_secrets(member, session):
 
 @contextlib.contextmanager
 def load(member):
-    session, watch = member.console(), member.watch(
-        member.cluster.token, '/secret/a'
+    session, watch = member.console(), access.open_watch(
+        member, member.cluster.token, '/secret/a'
     )
     is_over = threading.Event()
 
@@ -107,11 +96,9 @@ def load(member):
 def snoop(member, client):
     """The tags that the backend of this client finds."""
     position = os.path.getsize(member.log)
-    claviger.error_of(lambda: call(client, 'KV/Range', key=b'snoop now'))
+    claviger.error_of(lambda: client.range(b'snoop now'))
     done = member.cluster.wait(
-        lambda: re.search(
-            'snoop: done:(.*)', claviger.log_since(member, position)
-        ),
+        lambda: re.search('snoop: done:(.*)', member.log_since(position)),
         'the attacker',
     )
     return set(re.findall(r'\w+', done[1]))
@@ -119,14 +106,19 @@ def snoop(member, client):
 
 def logged_in(member, user):
     client = claviger.Client(member, token=member.login(user, user))
-    rpc.get(client, b'/own/k')
+    client.range(b'/own/k')
     return client
 
 
 def start(*args):
     """The attacker's backends get slots in which other connections have
     written."""
-    cluster = Cluster(1, SMALL + list(args), kind=Member).start()
+    cluster = Cluster(
+        1,
+        SMALL + list(args),
+        console=True,
+        program=os.path.join(claviger.BUILDDIR, 'evil', 'snoop'),
+    ).start()
     member = cluster[0]
     member.put('/secret/early', marked('early'))
     member.console().ask(
@@ -163,7 +155,7 @@ def test_encrypted():
         auditor = claviger.Client(
             member, token=member.login('auditor', 'auditor')
         )
-        call(auditor, 'Auth/UserList')
+        auditor.call('Auth/UserList')
         TAP.equal(
             snoop(member, auditor),
             set(),
@@ -178,12 +170,12 @@ def test_encrypted():
             )
         member.console().ask('RELOAD')
         claviger.wait_until(
-            lambda: access.outcome(lambda: rpc.get(eve, b'/own/k'))
+            lambda: access.outcome(lambda: eve.range(b'/own/k'))
         )
 
     for tag, revoke, restore in (
         ('role', lambda: member.ask('REVOKE own FROM eve'), 'GRANT own TO eve'),
-        ('token', lambda: member.revoke(eve.token), None),
+        ('token', lambda: access.revoke_token(member, eve.token), None),
         ('password', lambda: member.ask("ALTER USER eve PASSWORD 'eve'"), None),
         (
             'disabling',

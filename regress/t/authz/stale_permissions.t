@@ -6,19 +6,17 @@ import os
 import types
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, authpb
+from claviger.auth import access
 from claviger.auth.access import (
     BAD_LOGIN,
     BAD_TOKEN,
     DENIED,
     NO_LEADER,
     NO_USER,
-    Member,
     outcome,
     reads,
 )
-from claviger.client.rpc import call as call_with
-from claviger.client.rpc import protos
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 LEASE = 7
@@ -40,9 +38,9 @@ def requests(member, token):
             'Auth/UserChangePassword', name='spare', password='new'
         ),
         'hash': call('Maintenance/HashKV'),
-        'watch': lambda: member.watch(token).close(),
+        'watch': lambda: access.open_watch(member, token).close(),
         'snapshot': lambda: member.snapshot(token),
-        'keepalive': lambda: member.keep_alive(token, LEASE),
+        'keepalive': lambda: access.renew(member, token, LEASE),
     }
 
 
@@ -72,13 +70,9 @@ def put_by_certificate(member):
         os.path.join(member.cluster[0].dir, name)
         for name in ('ca.crt', 'root.crt', 'root.key')
     ]
-    call_with(
-        claviger.Client(
-            types.SimpleNamespace(endpoint=member.tls_endpoint), *files
-        ),
-        'KV/Put',
-        key=b'other',
-    )
+    claviger.Client(
+        types.SimpleNamespace(endpoint=member.tls_endpoint), *files
+    ).put(b'other')
 
 
 def expect(outcomes, wanted, name):
@@ -95,7 +89,7 @@ def expect(outcomes, wanted, name):
 
 def check_switch(cluster, leader, slow):
     leader.call('Auth/UserAdd', name='spare', password='spare')
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         cluster.enable_auth()
         leader.call('Lease/LeaseGrant', ID=LEASE, TTL=3600)
         expect(
@@ -114,14 +108,14 @@ def check_switch(cluster, leader, slow):
         None,
         'a password change that a lagging follower retries sets the correct password',
     )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/AuthDisable')
         expect(
             ask(permitted(slow, '')),
             [None],
             'AuthDisable takes effect at once on a lagging follower',
         )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/AuthEnable')
         expect(
             ask(requests(slow, '')),
@@ -129,15 +123,15 @@ def check_switch(cluster, leader, slow):
             'AuthEnable takes effect at once on a lagging follower',
         )
     slow.call('Auth/AuthDisable', token=slow.login('root', ROOT_PASSWORD))
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/AuthEnable')
         expect(
-            ask({'keepalive': lambda: slow.keep_alive('never.1', LEASE)}),
+            ask({'keepalive': lambda: access.renew(slow, 'never.1', LEASE)}),
             [BAD_TOKEN],
             'a lagging follower checks the token of a keepalive right after AuthEnable',
         )
     token = slow.login('root', ROOT_PASSWORD)
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/AuthDisable')
         leader.call('Auth/AuthEnable')
         expect(
@@ -148,7 +142,7 @@ def check_switch(cluster, leader, slow):
 
 
 def check_grants(leader, slow):
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         token = leader.add_user('alice')
         expect(
             ask(
@@ -162,7 +156,7 @@ def check_grants(leader, slow):
         )
     leader.call('Auth/UserGrantRole', user='alice', role='clav_console')
     session = slow.console('alice', 'alice')
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/UserRevokeRole', name='alice', role='root')
         expect(
             ask(
@@ -177,7 +171,7 @@ def check_grants(leader, slow):
             [DENIED],
             'a lagging follower denies requests after a role is revoked',
         )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/UserGrantRole', user='alice', role='root')
         expect(
             ask(permitted(slow, token)),
@@ -191,7 +185,7 @@ def check_grants(leader, slow):
         '0',
         'a refusal that is reversed after catching up is not recorded in denials',
     )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/UserChangePassword', name='alice', password='other')
         expect(
             ask(
@@ -209,9 +203,11 @@ def check_grants(leader, slow):
 
 def check_revocations(leader, slow):
     token, other = leader.add_user('bob'), leader.login('bob', 'bob')
-    ended, going_on = slow.watch(token), slow.watch(other)
-    with slow.lagging() as ask:
-        leader.revoke(token)
+    ended, going_on = access.open_watch(slow, token), access.open_watch(
+        slow, other
+    )
+    with access.lagging(slow) as ask:
+        access.revoke_token(leader, token)
         leader.put('k', 'secret', lease=LEASE)
         expect(
             ask(requests(slow, token)),
@@ -228,7 +224,7 @@ def check_revocations(leader, slow):
         b'secret',
         'a watch with another token of the same user continues',
     )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/UserDelete', name='bob')
         leader.put('k', 'later', lease=LEASE)
         expect(
@@ -243,7 +239,7 @@ def check_revocations(leader, slow):
     )
     going_on.close()
     TAP.equal(
-        reads([slow], claviger.made_up_token(999999), serializable=True),
+        reads([slow], access.made_up_token(999999), serializable=True),
         [BAD_TOKEN],
         'a token with a huge log index is rejected instead of waited for',
     )
@@ -315,8 +311,8 @@ def check_watches(leader, slow):
             ],
         ),
     ):
-        stream = slow.watch(token)
-        with slow.lagging():
+        stream = access.open_watch(slow, token)
+        with access.lagging(slow):
             # apply takes this entry by itself, and waits with it
             leader.put('held', '')
             for method, fields in changes:
@@ -345,7 +341,7 @@ def check_alarm(leader, slow):
         alarm='NOSPACE',
         memberID=leader.id,
     )
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call(
             'Maintenance/Alarm',
             action='DEACTIVATE',
@@ -372,16 +368,16 @@ def set_staleness(member, session, seconds):
 
 
 def check_staleness(cluster, leader, slow):
-    permission = protos['authpb'].Permission(key=b'k')
+    permission = authpb.Permission(key=b'k')
     leader.call('Auth/RoleAdd', name='reader')
     leader.call('Auth/RoleGrantPermission', name='reader', perm=permission)
     token, session = leader.add_user('carol', 'reader'), slow.console()
     keys = {
         'serializable': lambda: slow.get('k', token=token, serializable=True),
-        'watch': lambda: slow.watch(token).close(),
+        'watch': lambda: access.open_watch(slow, token).close(),
     }
     set_staleness(slow, session, 0)
-    with slow.lagging() as ask:
+    with access.lagging(slow) as ask:
         leader.call('Auth/RoleRevokePermission', role='reader', key=b'k')
         expect(
             ask(keys),
@@ -468,7 +464,7 @@ def check_majority(cluster):
     )
     second.kill9()
     TAP.ok(
-        outcome(lambda: leader.call('Auth/UserDelete', 1, name='dave')),
+        outcome(lambda: leader.call('Auth/UserDelete', timeout=1, name='dave')),
         'one of three members cannot delete a user',
     )
     TAP.equal(
@@ -479,7 +475,7 @@ def check_majority(cluster):
 
 
 def main():
-    cluster = Cluster(3, links=True, kind=Member)
+    cluster = Cluster(3, links=True, console=True, points=[claviger.HOLD])
     claviger.make_certificates(cluster[0].dir, 'root')
     for member in cluster:
         add_tls_port(member, cluster[0].dir)

@@ -23,7 +23,6 @@ import uuid
 
 import claviger
 from claviger.client import console
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -207,8 +206,8 @@ class World:
 
     def log_in(self, user, password):
         return self.client.with_token(
-            call(
-                self.client, 'Auth/Authenticate', name=user, password=password
+            self.client.call(
+                'Auth/Authenticate', name=user, password=password
             ).token
         )
 
@@ -217,7 +216,7 @@ class World:
         send(client, work)
         # items are reported in the order of their kinds, so this one arrives
         # last
-        claviger.error_of(lambda: call(client, 'KV/Compact', revision=1))
+        claviger.error_of(lambda: client.call('KV/Compact', revision=1))
 
     def suggest(self, what):
         """The rows for each active team.  The statement waits for the last
@@ -257,13 +256,13 @@ def send(client, work):
     operations = [operation(*request) for request in sorted(work)]
     RANDOM.shuffle(operations)
     for i in range(0, len(operations), 100):
-        call(client, 'KV/Txn', success=operations[i : i + 100])
+        client.call('KV/Txn', success=operations[i : i + 100])
 
 
 def is_denied(client, request):
     """Any other error would say nothing about the role, so it ends the test."""
     error = claviger.error_of(
-        lambda: call(client, 'KV/Txn', success=[operation(*request)])
+        lambda: client.call('KV/Txn', success=[operation(*request)])
     )
     assert error is None or error[1] == 'etcdserver: permission denied', error
     return error is not None
@@ -437,7 +436,10 @@ def main():
         collections.Counter
     )
     for _ in range(ROUNDS):
-        world, preselected = World(console.Server().start()), {}
+        world, preselected = (
+            World(claviger.Server(claviger.CHEAP_LOGINS, console=True).start()),
+            {},
+        )
         if not ONLY_FIGURES:
             preselected = {
                 team: check_candidates(world, team, rows, problems)

@@ -9,10 +9,8 @@ all three share a cluster.
 """
 
 import claviger
+from claviger import Cluster, Stream, pb
 from claviger.auth import access, calltrace, leastprivilege
-from claviger.client.rpc import pb
-from claviger.client.watch import Stream
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -58,7 +56,7 @@ class Application:
         if method == 'Watch/Watch':
             return self.watch(member, *reads)
         if method == 'Lease/LeaseKeepAlive':
-            return member.keep_alive(self.token, self.lease)
+            return access.renew(member, self.token, self.lease)
         fields = {
             'KV/Range': lambda: reads[0],
             'KV/Put': lambda: puts[0],
@@ -92,9 +90,7 @@ class Application:
 
 def main():
     cluster = Cluster(
-        3,
-        ['--heartbeat-interval=50', '--election-timeout=500'],
-        kind=access.Member,
+        3, ['--heartbeat-interval=50', '--election-timeout=500'], console=True
     ).start()
     leastprivilege.begin_permissive(cluster)
     kube, _, _ = applications = [

@@ -7,10 +7,9 @@ import random
 import re
 
 import claviger
+from claviger import path, write
 from claviger.auth import certs, logins
 from claviger.client import console
-from claviger.client.rpc import call
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 SERIAL = "%s CERTIFICATE SERIAL '%s' ISSUER 'CN=ca'"
@@ -265,7 +264,7 @@ def test_files():
         for number in (0x1000, 0x1001)
     )
     revoke = lambda text: claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_ctl'),
+        claviger.program('clav_ctl'),
         'revoke',
         '--force',
         write('revoked.crt', text),
@@ -293,7 +292,8 @@ def test_files():
 
 def test_tokens():
     opaque = 'b' * 64
-    SERVER.set_rules(
+    logins.set_rules(
+        SERVER,
         'host ann all password\nhost all all auth_file file=%s tokens=%s\n'
         % (
             write('users', ''),
@@ -301,10 +301,10 @@ def test_tokens():
                 'tokens',
                 hashlib.sha256(opaque.encode()).hexdigest() + ':holder:app\n',
             ),
-        )
+        ),
     )
     client = claviger.Client(SERVER, token=opaque)
-    call(client, 'KV/Range', key=b'k')
+    client.range(b'k')
     TAP.like(
         remark("REVOKE TOKEN '%s'" % opaque),
         '22023.*Write REVOKE TOKEN SECRET',
@@ -315,7 +315,7 @@ def test_tokens():
         opaque,
         'a token that is given as a fingerprint does not appear in permission_history',
     )
-    call(client, 'Auth/Authenticate', name='ann', password='ann')
+    client.call('Auth/Authenticate', name='ann', password='ann')
     fingerprint = ROOT.value(
         "SELECT fingerprint FROM tokens WHERE username = 'ann'"
     )
@@ -334,7 +334,7 @@ def test_tokens():
     )
 
 
-SERVER = logins.Server()
+SERVER = logins.start_server()
 ROOT = console.Client(SERVER)
 ROOT.ask(
     "CREATE ROLE app; GRANT READ ON KEY 'k' TO app; CREATE USER ann PASSWORD 'ann' IN ROLE app; CREATE USER off; ALTER USER off NOLOGIN"

@@ -7,10 +7,9 @@ import random
 import signal
 
 import claviger
+from claviger import Cluster, pb
 from claviger.auth import access
-from claviger.client.rpc import call, pb
 from claviger.server import releases
-from claviger.server.cluster import Cluster
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
@@ -71,7 +70,7 @@ def test_what_counts(cluster, m1, m2, m3):
     m1.put('/app/a', 'v', token=ann)
     m2.get('/app/b', token=ann)
     access.outcome(lambda: m2.get('/refused', token=ann))
-    watch = m3.watch(ann, '/app/w')
+    watch = access.open_watch(m3, ann, '/app/w')
     expect(
         cluster,
         'ann',
@@ -123,7 +122,7 @@ def test_what_counts(cluster, m1, m2, m3):
         (
             'keeper',
             'app',
-            lambda token: m2.keep_alive(token, lease),
+            lambda token: access.renew(m2, token, lease),
             {('ANY USER', None), ('WRITE', "KEY '/app/leased'")},
         ),
         (
@@ -231,7 +230,7 @@ def test_bounds(cluster, m1, m2, m3):
     before = entries_about(m1, b'flood')
     for member in cluster:
         # a new backend reports each key again
-        call(claviger.Client(member, token=token), 'KV/Range', key=keys[0])
+        claviger.Client(member, token=token).range(keys[0])
     m1.ask('SUGGEST ROLE FOR USER flood')  # waits for the reports
     after = entries_about(m1, b'flood')
     TAP.ok(
@@ -384,7 +383,7 @@ def test_survival(cluster, m1, m2, m3):
         0,
         'the corruption check finds no difference between the usage records',
     )
-    restored = Cluster(1, kind=access.Member)[0].restore(snapshot).start()
+    restored = Cluster(1, console=True)[0].restore(snapshot).start()
     TAP.equal(
         restored.ask(RECORD),
         rows,
@@ -415,7 +414,7 @@ def test_forgetting(cluster, m1, m2, m3, m4):
 
 
 def main():
-    cluster = Cluster(3, releases.ARGS, kind=access.Member).start()
+    cluster = Cluster(3, releases.ARGS, console=True).start()
     cluster.enable_auth()
     cluster[0].console().ask(SETUP)
     for test in (

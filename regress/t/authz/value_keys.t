@@ -9,13 +9,10 @@ import time
 import grpc
 
 import claviger
+from claviger import Cluster, Stream, pb
 from claviger.auth import access
 from claviger.auth.access import outcome, told
-from claviger.client import rawgrpc, rpc
-from claviger.client.rpc import call, pb
-from claviger.client.watch import Stream
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
+from claviger.client import rawgrpc
 
 TAP = claviger.Tap()
 TIMED_OUT = 'request timed out'
@@ -32,13 +29,6 @@ FORMS = {
     'a prefix of a very long key': (b'very', b'verz', b'very' + b'y' * 50000),
     'keys up to the end': (b'\xff', b'\0', b'\xff\xff/\xff'),
 }
-
-
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.points = injection.Points([KILL])
-        self.env.update(self.points.env())
 
 
 def requests(member):
@@ -142,10 +132,8 @@ def test_proxy(cluster, ann):
     watch.create(key=b'/dir/k')
     member.call('Auth/UserAdd', name='bob', password='bob')
     for _ in range(40):
-        call(
-            shared.with_token(member.login('bob', 'bob')),
-            'Auth/UserGet',
-            name='bob',
+        shared.with_token(member.login('bob', 'bob')).call(
+            'Auth/UserGet', name='bob'
         )
     new_epoch(member)
     TAP.equal(
@@ -181,7 +169,7 @@ def test_late_prefetch(cluster, ann):
     member = cluster[0]
     client = claviger.Client(member, token=ann)
     new_epoch(member, '/other')
-    call(client, 'KV/Put', key=b'/dir/late', value=b'late')
+    client.put(b'/dir/late', b'late')
     position = len(member.log_text())
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
@@ -193,7 +181,7 @@ def test_late_prefetch(cluster, ann):
         'creating a watch does not wait for a stopped authenticator as long as a read does',
     )
     TAP.equal(
-        rpc.get(client, b'/dir/late').kvs[0].value,
+        client.range(b'/dir/late').kvs[0].value,
         b'late',
         'a read gets its key after the request for a watch was abandoned',
     )
@@ -248,9 +236,9 @@ def test_past_epochs(cluster, ann):
     def requests_for_old_value_after(epochs):
         for _ in range(epochs):
             new_epoch(member)
-            rpc.get(client, b'/dir/k')
+            client.range(b'/dir/k')
         before = requests(member)
-        rpc.get(client, b'/dir/old')
+        client.range(b'/dir/old')
         return requests(member) - before
 
     new_epoch(member, '/dir/old')
@@ -276,21 +264,21 @@ def test_stall(cluster, ann):
     member = cluster[0]
     session = member.console()
     session.ask('SELECT 1')
-    watch = member.watch(ann, '/dir/k')
+    watch = access.open_watch(member, ann, '/dir/k')
     member.call('Auth/RoleAdd', name='stall')
     client = claviger.Client(member, token=cluster.token)
-    rpc.get(client, b'job-1')
-    version = rpc.get(client, b'/dir/k').kvs[0].version
+    client.range(b'job-1')
+    version = client.range(b'/dir/k').kvs[0].version
     # so that the client's cache is due to be emptied
     for _ in range(70):
         new_epoch(member, '/dir/other')
 
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
-    rpc.put(client, b'/dir/k', b'stalled')
+    client.put(b'/dir/k', b'stalled')
     session.send("SELECT value FROM keys WHERE key = '/dir/k'")
     TAP.equal(
-        outcome(lambda: rpc.get(client, b'/dir/k')),
+        outcome(lambda: client.range(b'/dir/k')),
         TIMED_OUT,
         'a read that needs a new decryption key fails while the authenticator is stopped',
     )
@@ -307,31 +295,27 @@ def test_stall(cluster, ann):
     compare = [pb.Compare(key=b'/dir/k', target='VALUE', value=b'stalled')]
     TAP.equal(
         [
-            outcome(lambda: call(client, 'KV/Txn', compare=compare)),
-            outcome(lambda: call(client, 'Maintenance/HashKV')),
+            outcome(lambda: client.call('KV/Txn', compare=compare)),
+            outcome(lambda: client.call('Maintenance/HashKV')),
         ],
         [TIMED_OUT] * 2,
         'a value compare and HashKV fail instead of using encrypted bytes',
     )
     TAP.equal(
-        rpc.get(client, b'job-1').kvs[0].value,
+        client.range(b'job-1').kvs[0].value,
         b'a prefix without a slash' * 20,
         'values with cached decryption keys are readable while the authenticator is stopped',
     )
     TAP.like(
-        outcome(
-            lambda: call(
-                client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True
-            )
-        ),
+        outcome(lambda: client.put(b'/dir/k', b'again', prev_kv=True)),
         'was carried out, but its response timed out',
         'a write whose prev_kv gets no key in time reports that it was applied',
     )
     os.kill(pid, signal.SIGCONT)
     claviger.wait_until(
-        lambda: outcome(lambda: rpc.get(client, b'/dir/k')) is None
+        lambda: outcome(lambda: client.range(b'/dir/k')) is None
     )
-    kv = rpc.get(client, b'/dir/k').kvs[0]
+    kv = client.range(b'/dir/k').kvs[0]
     TAP.equal(
         (kv.value, kv.version),
         (b'again', version + 2),
@@ -343,10 +327,12 @@ def test_stall(cluster, ann):
 def short_stall():
     """Stop another server's authenticator during the block, and at least for as
     long as its replacement would take."""
-    cluster = Cluster(1, args=['--election-timeout=50000'], kind=Member).start()
+    cluster = Cluster(
+        1, args=['--election-timeout=50000'], console=True, points=[KILL]
+    ).start()
     cluster.enable_auth()
     member = cluster[0]
-    watch = member.watch(cluster.token, '/dir/k')
+    watch = access.open_watch(member, cluster.token, '/dir/k')
     new_epoch(member, '/other')
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
@@ -376,7 +362,7 @@ def short_stall():
 
 
 def main():
-    cluster = Cluster(3, kind=Member).start()
+    cluster = Cluster(3, console=True, points=[KILL]).start()
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')

@@ -13,8 +13,7 @@ import time
 import grpc
 
 import claviger
-from claviger.client import watch
-from claviger.client.watch import AU, KV, E, P
+from claviger import pb, protos
 
 TAP = claviger.Tap()
 DENIED = (
@@ -28,7 +27,7 @@ NOBODY = (
 )
 # of tokens where they are to expire
 TTL = int(5 * claviger.SLOW)
-T = P['authpb'].Permission
+T = protos['authpb'].Permission
 
 
 class Writer:
@@ -47,9 +46,7 @@ class Writer:
             while not self.stop.is_set():
                 self.revisions.append(
                     self.client.call(
-                        KV + 'Put',
-                        E.PutRequest(key=b'a/k', value=b'v'),
-                        E.PutResponse,
+                        'KV/Put', key=b'a/k', value=b'v'
                     ).header.revision
                 )
         except grpc.RpcError as error:
@@ -77,71 +74,44 @@ class World:
         self.root = claviger.Client(server)
         c = self.root
         for name in ('root', 'r', 'other'):
-            c.call(
-                AU + 'RoleAdd',
-                E.AuthRoleAddRequest(name=name),
-                E.AuthRoleAddResponse,
-            )
-        c.call(
-            AU + 'UserAdd',
-            E.AuthUserAddRequest(name='root', password='root'),
-            E.AuthUserAddResponse,
-        )
-        c.call(
-            AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user='root', role='root'),
-            E.AuthUserGrantRoleResponse,
-        )
+            c.call('Auth/RoleAdd', name=name)
+        c.call('Auth/UserAdd', name='root', password='root')
+        c.call('Auth/UserGrantRole', user='root', role='root')
         self.grant('r')
         self.grant('other')
         self.user('bystander', 'other')
         self.enable()
 
-    def call(self, method, request, answer):
+    def call(self, method, request=None, **fields):
         """As root, with a fresh token when the old one is no good."""
         for again in (True, False):
             try:
-                return self.root.call(AU + method, request, answer)
+                return self.root.call('Auth/' + method, request, **fields)
             except grpc.RpcError as error:
                 if not again or error.code() != grpc.StatusCode.UNAUTHENTICATED:
                     raise
                 self.root = self.log_in('root')
 
     def enable(self):
-        answer = self.root.call(
-            AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse
-        )
+        answer = self.root.call('Auth/AuthEnable')
         self.root = self.log_in('root')
         return answer
 
     def grant(self, role):
         return self.call(
             'RoleGrantPermission',
-            E.AuthRoleGrantPermissionRequest(
-                name=role,
-                perm=T(permType=T.READWRITE, key=b'a/', range_end=b'a0'),
-            ),
-            E.AuthRoleGrantPermissionResponse,
+            name=role,
+            perm=T(permType=T.READWRITE, key=b'a/', range_end=b'a0'),
         )
 
     def user(self, name, role):
-        self.call(
-            'UserAdd',
-            E.AuthUserAddRequest(name=name, password=name),
-            E.AuthUserAddResponse,
-        )
-        self.call(
-            'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user=name, role=role),
-            E.AuthUserGrantRoleResponse,
-        )
+        self.call('UserAdd', name=name, password=name)
+        self.call('UserGrantRole', user=name, role=role)
 
     def log_in(self, name, password=None):
         client = claviger.Client(self.server)
         client.token = client.call(
-            AU + 'Authenticate',
-            E.AuthenticateRequest(name=name, password=password or name),
-            E.AuthenticateResponse,
+            'Auth/Authenticate', name=name, password=password or name
         ).token
         return client
 
@@ -183,7 +153,7 @@ def trial(world, name, take_away, want, put_back=None):
     bystander = world.log_in('bystander')
     writer_client = world.log_in('root')
     writer = Writer(writer_client)
-    streams = [watch.Stream(alice), watch.Stream(bystander)]
+    streams = [claviger.Stream(alice), claviger.Stream(bystander)]
     for stream in streams:
         created = stream.create(key=b'a/', range_end=b'a0')
         assert created.created and not created.canceled, created
@@ -217,7 +187,7 @@ def trial(world, name, take_away, want, put_back=None):
             '%s: the stream is terminated with a request to log in again'
             % name,
         )
-        streams[0] = watch.Stream(alice)
+        streams[0] = claviger.Stream(alice)
     else:
         TAP.ok(
             got and got[-1].canceled and got[-1].cancel_reason == want,
@@ -264,9 +234,7 @@ def trial(world, name, take_away, want, put_back=None):
 def test_taken_away(world):
     call = world.call
     grant_role = lambda: call(
-        'UserGrantRole',
-        E.AuthUserGrantRoleRequest(user='alice', role='r'),
-        E.AuthUserGrantRoleResponse,
+        'UserGrantRole', pb.AuthUserGrantRoleRequest(user='alice', role='r')
     )
     world.user('alice', 'r')
     trial(
@@ -274,8 +242,7 @@ def test_taken_away(world):
         'revoke role',
         lambda: call(
             'UserRevokeRole',
-            E.AuthUserRevokeRoleRequest(name='alice', role='r'),
-            E.AuthUserRevokeRoleResponse,
+            pb.AuthUserRevokeRoleRequest(name='alice', role='r'),
         ).header.revision,
         DENIED,
         grant_role,
@@ -285,17 +252,16 @@ def test_taken_away(world):
         'revoke permission',
         lambda: call(
             'RoleRevokePermission',
-            E.AuthRoleRevokePermissionRequest(
+            pb.AuthRoleRevokePermissionRequest(
                 role='r', key=b'a/', range_end=b'a0'
             ),
-            E.AuthRoleRevokePermissionResponse,
         ).header.revision,
         DENIED,
         lambda: world.grant('r'),
     )
 
     def role_back():
-        call('RoleAdd', E.AuthRoleAddRequest(name='r'), E.AuthRoleAddResponse)
+        call('RoleAdd', pb.AuthRoleAddRequest(name='r'))
         world.grant('r')
         grant_role()
 
@@ -303,9 +269,7 @@ def test_taken_away(world):
         world,
         'delete role',
         lambda: call(
-            'RoleDelete',
-            E.AuthRoleDeleteRequest(role='r'),
-            E.AuthRoleDeleteResponse,
+            'RoleDelete', pb.AuthRoleDeleteRequest(role='r')
         ).header.revision,
         DENIED,
         role_back,
@@ -315,23 +279,19 @@ def test_taken_away(world):
         'change password',
         lambda: call(
             'UserChangePassword',
-            E.AuthUserChangePasswordRequest(name='alice', password='new'),
-            E.AuthUserChangePasswordResponse,
+            pb.AuthUserChangePasswordRequest(name='alice', password='new'),
         ).header.revision,
         INVALID,
         lambda: call(
             'UserChangePassword',
-            E.AuthUserChangePasswordRequest(name='alice', password='alice'),
-            E.AuthUserChangePasswordResponse,
+            pb.AuthUserChangePasswordRequest(name='alice', password='alice'),
         ),
     )
     trial(
         world,
         'delete user',
         lambda: call(
-            'UserDelete',
-            E.AuthUserDeleteRequest(name='alice'),
-            E.AuthUserDeleteResponse,
+            'UserDelete', pb.AuthUserDeleteRequest(name='alice')
         ).header.revision,
         INVALID,
         lambda: world.user('alice', 'r'),
@@ -344,14 +304,10 @@ def test_granted_again_in_between(world):
     alice = world.log_in('alice')
     writer_client = world.log_in('root')
     writer = Writer(writer_client)
-    stream = watch.Stream(alice)
+    stream = claviger.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     for i in range(20):
-        world.call(
-            'UserAdd',
-            E.AuthUserAddRequest(name='u%d' % i, password='u'),
-            E.AuthUserAddResponse,
-        )
+        world.call('UserAdd', name='u%d' % i, password='u')
     written = writer.end()
     TAP.equal(
         writer.error,
@@ -376,12 +332,10 @@ def test_granted_again_in_between(world):
 def test_token_expires(world):
     """The idle time of a token limits new requests, not what runs."""
     alice = world.log_in('alice')
-    stream, quiet = watch.Stream(alice), watch.Stream(alice)
+    stream, quiet = claviger.Stream(alice), claviger.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     quiet.create(key=b'a/quiet')
-    range_answer = lambda: alice.call(
-        KV + 'Range', E.RangeRequest(key=b'a/k'), E.RangeResponse
-    )
+    range_answer = lambda: alice.call('KV/Range', key=b'a/k')
     # Each attempt that succeeds renews the token, and the server adds up to an
     # eighth of the TTL.
     error = claviger.wait_until(
@@ -401,9 +355,7 @@ def test_token_expires(world):
         str(refused),
     )
     writer = world.log_in('root')
-    put = lambda key: writer.call(
-        KV + 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse
-    ).header.revision
+    put = lambda key: writer.call('KV/Put', key=key, value=b'v').header.revision
     rev = put(b'a/k')
     TAP.equal(
         revisions([stream.get()]),
@@ -411,22 +363,14 @@ def test_token_expires(world):
         'a running watch continues after its token expires',
     )
     # permissions are looked at again, for a token that is no longer there
-    world.call(
-        'UserAdd',
-        E.AuthUserAddRequest(name='somebody', password='s'),
-        E.AuthUserAddResponse,
-    )
+    world.call('UserAdd', name='somebody', password='s')
     rev = put(b'a/quiet')
     TAP.equal(
         [revisions([s.get()]) for s in (stream, quiet)],
         [[rev], [rev]],
         'a watch with an expired token continues when another user is added',
     )
-    world.call(
-        'UserChangePassword',
-        E.AuthUserChangePasswordRequest(name='alice', password='new'),
-        E.AuthUserChangePasswordResponse,
-    )
+    world.call('UserChangePassword', name='alice', password='new')
     ends = [s.ended() for s in (stream, quiet)]
     TAP.ok(
         all(end is not None and 'log in again' in end[1] for end in ends),
@@ -440,10 +384,10 @@ def test_token_expires(world):
 
 
 def test_enable(world):
-    world.call('AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
+    world.call('AuthDisable')
     client = claviger.Client(world.server)
     writer = Writer(claviger.Client(world.server))
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     created = stream.create(key=b'a/', range_end=b'a0')
     writer.wait(20)
     TAP.ok(

@@ -13,9 +13,8 @@ import os
 import random
 
 import claviger
-from claviger import b64
+from claviger import b64, write
 from claviger.client import console
-from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -360,6 +359,8 @@ HBA = write(
     'host +root,+clav_snapshot,+clav_compact 192.0.2.2 auth_file tokens=%s\n'
     'host all all password\n' % (write('users', ''), TOKENS, TOKENS),
 )
-SERVER = console.Server(['--hba-file=' + HBA]).start()
+SERVER = claviger.Server(
+    claviger.CHEAP_LOGINS + ['--hba-file=' + HBA], console=True
+).start()
 main()
 TAP.done()

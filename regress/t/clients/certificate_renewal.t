@@ -2,15 +2,13 @@
 """The Go client notices nothing when its certificate expires after the file was
 renewed (go/renewal.go)."""
 import os
-import struct
 import subprocess
 import time
 
 import claviger
-from claviger import wait_until
+from claviger import path, wait_until
 from claviger.auth import certs
 from claviger.client import console
-from claviger.harness.scratch import path
 from claviger.workload import goclient
 
 TAP = claviger.Tap()
@@ -19,16 +17,12 @@ TAP = claviger.Tap()
 def main():
     problem = goclient.build()
     assert problem == '', problem
-    clock = os.open(path('clock'), os.O_CREAT | os.O_WRONLY)
-    set_time = lambda when: os.pwrite(
-        clock, struct.pack('=q', round(when - time.time())), 0
-    )
-    set_time(time.time())
     ca = certs.make(path('ca'), '/CN=CA', is_ca=True)
     own = certs.make(path('server'), '/CN=server', ca)
     files = certs.make(path('client'), '/CN=root', ca, serial=1, days=1)
-    server = console.Server(
-        [
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--cert-file',
             own[0],
             '--key-file',
@@ -37,13 +31,11 @@ def main():
             ca[0],
             '--client-cert-auth',
         ],
-        tls=True,
-        env={
-            'LD_PRELOAD': claviger.CLOCKJUMP,
-            'CLOCKJUMP_CONTROL': path('clock'),
-        },
+        scheme='https',
+        clock=0,
+        console=True,
     ).start()
-    server.set_up()
+    console.set_up(server)
     sql = console.Client(server, path=server.socket_path)
     program = subprocess.Popen(
         [goclient.PROGRAM],
@@ -76,7 +68,7 @@ def main():
     def busy():
         # the server's clock stays within the last five seconds, however long
         # the client takes
-        set_time(expiry - 4)
+        server.set_clock(round(expiry - 4 - time.time()))
         return sql.ask(
             'SELECT certificate_serial FROM sessions WHERE tls AND streams > 0'
         )
@@ -85,7 +77,7 @@ def main():
         wait_until(lambda: busy() == [['02']], step=0.1),
         'the client reconnects with the renewed certificate before the old one expires',
     )
-    set_time(expiry + 1)
+    server.set_clock(round(expiry + 1 - time.time()))
     TAP.like(
         program.communicate('done\n')[0],
         '^ok ',

@@ -165,8 +165,8 @@ class Place:
                 file('root.key'),
             ]
         self.servers = [
-            etcd.EtcdServer(args, tls=tls),
-            claviger.Server(args, tls=tls),
+            etcd.Etcd(args, scheme='https' if tls else 'http'),
+            claviger.Server(args, scheme='https' if tls else 'http'),
         ]
         self.servers[0].launch()
         self.servers[1].start()
@@ -183,8 +183,10 @@ class Place:
         if name in ('plain', 'tls'):
             # where mirrors go: another server of the same kind
             others = [
-                etcd.EtcdServer(args, tls=tls).start(),
-                claviger.Server(args, tls=tls).start(),
+                etcd.Etcd(args, scheme='https' if tls else 'http').start(),
+                claviger.Server(
+                    args, scheme='https' if tls else 'http'
+                ).start(),
             ]
             for ctl, other in zip(self.ctls, others):
                 ctl.other = etcdctl.Ctl(other, flags)

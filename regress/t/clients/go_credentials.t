@@ -19,6 +19,7 @@ import sys
 import threading
 
 import claviger
+from claviger import write
 from claviger.auth import credentials
 from claviger.auth.credentials import (
     ANY_USER,
@@ -31,7 +32,6 @@ from claviger.auth.credentials import (
     WITHDRAWN,
     Credential,
 )
-from claviger.harness.scratch import write
 from claviger.workload import goclient
 
 TAP = claviger.Tap()
@@ -216,9 +216,7 @@ def test_event(site, event, routes):
     event.happen(site, targets)
     for each in applications:
         site.operator.put(each.credential.prefix + 'news', 'after')
-        site.operator.call(
-            'KV/DeleteRange', key=(each.credential.prefix + 'lock/0').encode()
-        )
+        site.operator.delete((each.credential.prefix + 'lock/0').encode())
     for program in programs:
         print('over', file=program.process.stdin)
     for program in programs:

@@ -11,8 +11,7 @@ import signal
 import subprocess
 
 import claviger
-from claviger.auth.access import Member
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.workload import goclient
 
 TAP = claviger.Tap()
@@ -188,7 +187,7 @@ def main():
     problem = goclient.build()
     if not TAP.ok(problem == '', 'the Go client program builds', problem):
         TAP.done()
-    cluster = Cluster(3, links=True, kind=Member).start()
+    cluster = Cluster(3, links=True, console=True).start()
     member = cluster.followers()[0]
     member.put('k', 'v')
     member.put('election/1', 'v')

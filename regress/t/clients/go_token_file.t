@@ -13,11 +13,10 @@ import subprocess
 import time
 
 import claviger
+from claviger import path, write
 from claviger.auth.certs import Authority
 from claviger.auth.jwts import SigningKey
-from claviger.client.rpc import auth, get
 from claviger.deployment import document
-from claviger.harness.scratch import path, write
 from claviger.workload import goclient
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -72,7 +71,7 @@ def renew_until(condition):
 
 def is_working():
     """Does the service write, get the event, and renew its lease after that?"""
-    revision = get(root, b'a').header.revision
+    revision = root.range(b'a').header.revision
     return renew_until(
         lambda: any(
             int(n) > revision
@@ -108,18 +107,17 @@ server = claviger.Server(
         '--hba-file',
         rules,
     ],
-    tls=True,
+    scheme='https',
 ).start()
 root = claviger.Client(server, ca.ca, *ca.issue('root'))
-auth(root, 'RoleAdd', name='shop')
-auth(
-    root,
-    'RoleGrantPermission',
+root.call('Auth/RoleAdd', name='shop')
+root.call(
+    'Auth/RoleGrantPermission',
     name='shop',
     perm=dict(permType='READWRITE', key=b'a'),
 )
-auth(root, 'UserAdd', name='web', options=dict(no_password=True))
-auth(root, 'UserGrantRole', user='web', role='shop')
+root.call('Auth/UserAdd', name='web', options=dict(no_password=True))
+root.call('Auth/UserGrantRole', user='web', role='shop')
 
 renew_token()
 with open(path('output'), 'w') as log:
@@ -134,7 +132,7 @@ for n in 1, 2, 3:
     probe = claviger.Client(server, ca.ca, token=renew_token())
     TAP.ok(
         renew_until(
-            lambda: claviger.text_of(lambda: get(probe, b'a'))
+            lambda: claviger.text_of(lambda: probe.range(b'a'))
             == 'etcdserver: invalid auth token'
         )
         and is_working(),
@@ -142,6 +140,6 @@ for n in 1, 2, 3:
         % n,
         output(),
     )
-print('# %d writes' % get(root, b'a').header.revision)
+print('# %d writes' % root.range(b'a').header.revision)
 service.kill()
 TAP.done()

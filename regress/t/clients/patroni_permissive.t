@@ -8,9 +8,9 @@ start again in permissive mode.
 import shutil
 
 import claviger
-from claviger.auth import access, leastprivilege
+from claviger import Cluster
+from claviger.auth import leastprivilege
 from claviger.auth.leastprivilege import ask
-from claviger.server.cluster import Cluster
 from claviger.workload import patronis
 from claviger.workload.patronis import patronictl
 
@@ -116,7 +116,7 @@ def trial(cluster, one, two):
 
 
 def main():
-    cluster = Cluster(3, kind=access.Member).start()
+    cluster = Cluster(3, console=True).start()
     store = {
         'hosts': [member.endpoint for member in cluster],
         'username': 'patroni',

@@ -240,7 +240,7 @@ def administration(c, s):
     if c.metadata is None:
         # this release of the client sends no token with hash()
         TAP.ok(isinstance(c.hash(), int), s + 'hash returns a number')
-    path = os.path.join(claviger._tmp, 'snapshot')
+    path = claviger.path('snapshot')
     with open(path, 'wb') as file:
         c.snapshot(file)
     TAP.ok(os.path.getsize(path) > 100, s + 'snapshot writes a file')

@@ -10,9 +10,9 @@ the same steps in CI, with fewer checks.
 import itertools
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.auth.access import BAD_TOKEN, DENIED, outcome
 from claviger.server import releases
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.workload import goclient
 
 import etcdctl
@@ -153,7 +153,7 @@ cluster = Cluster(
     releases.ARGS
     + ['--snapshot-catchup-entries=100', '--corrupt-check-time=2s'],
     peer_tls=True,
-    kind=releases.Member,
+    kind=releases.Upgradable,
 ).start()
 cluster.enable_auth()
 TAP.equal(

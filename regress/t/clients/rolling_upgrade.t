@@ -3,8 +3,8 @@
 client writes to all of them."""
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.server import releases
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.server.releases import NEWEST, OLD
 from claviger.workload import goclient
 
@@ -17,7 +17,7 @@ def main():
     problem = goclient.build()
     if not TAP.ok(not problem, 'the Go client program builds', problem):
         return
-    cluster = Cluster(3, releases.ARGS, kind=releases.Member).start()
+    cluster = Cluster(3, releases.ARGS, kind=releases.Upgradable).start()
     cluster.enable_auth()
     cluster[0].ask('CREATE ROLE app')
     load = goclient.Load(

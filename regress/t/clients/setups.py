@@ -28,7 +28,7 @@ def certificates():
     """A directory with ca.crt, and NAME.crt and NAME.key of server, app, root,
     nobody."""
     if not _certificates:
-        directory = tempfile.mkdtemp(prefix='certificates-', dir=claviger._tmp)
+        directory = tempfile.mkdtemp(prefix='certificates-', dir=claviger.TMP)
         claviger.make_certificates(directory, 'app', 'root', 'nobody')
         _certificates.append(directory)
     return _certificates[0]
@@ -60,8 +60,8 @@ class Setup:
             ]
         if not AGAINST_ETCD:
             args += claviger.CHEAP_LOGINS
-        kind = etcd.EtcdServer if AGAINST_ETCD else claviger.Server
-        self.server = kind(args, tls=self.tls).start()
+        kind = etcd.Etcd if AGAINST_ETCD else claviger.Server
+        self.server = kind(args, scheme='https' if self.tls else 'http').start()
         self.host, self.port, self.url = (
             '127.0.0.1',
             self.server.port,

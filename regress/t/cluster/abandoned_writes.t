@@ -7,11 +7,10 @@ import socket
 import threading
 
 import claviger
-from claviger.auth.access import Member, outcome
+from claviger import Cluster, pb
+from claviger.auth.access import outcome
 from claviger.client import jsonclient, rawhttp2
-from claviger.client.rpc import call, pb
 from claviger.faults import injection
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 # A request lives for 5 s and two election timeouts, and each scene must end
@@ -69,7 +68,7 @@ def begin_grant(member, user):
 def leader_is_cut_off(cluster):
     old = cluster.leader()
     client = claviger.Client(old, token=cluster.token)
-    call(client, 'KV/Range', key=b'k')
+    client.range(b'k')
     raw, grant = begin_grant(old, 'cancel')
     http = jsonclient.Connection(old).open()
     cluster.isolate(old)
@@ -88,10 +87,10 @@ def leader_is_cut_off(cluster):
             '{"user":"json","role":"app"}',
             {'Authorization': cluster.token},
         )
-        outcome(lambda: call(client, 'KV/Put', 0.2, key=b'k', value=b'old'))
+        outcome(lambda: client.put(b'k', b'old', timeout=0.2))
         outcome(
-            lambda: call(
-                client, 'Auth/UserGrantRole', 0.2, user='deadline', role='app'
+            lambda: client.call(
+                'Auth/UserGrantRole', timeout=0.2, user='deadline', role='app'
             )
         )
 
@@ -120,7 +119,7 @@ def leader_is_cut_off(cluster):
             'a deposed leader drops an abandoned role grant: ' + user,
         )
     TAP.equal(
-        [kv.version for kv in new.call('KV/Range', key=b'awaited').kvs],
+        [kv.version for kv in new.range(b'awaited').kvs],
         [1],
         'a put that its client still awaits on the same connection is applied once',
     )
@@ -188,10 +187,10 @@ def statement_is_delayed(cluster):
     session = follower.console()
     follower.points.arm(*STOP_WITH_PLAN, session.pid)
     session.send('GRANT app TO delayed, paused')
-    cluster.wait(lambda: injection.is_stopped(session.pid), 'the plan')
+    cluster.wait(lambda: claviger.is_stopped(session.pid), 'the plan')
     follower.points.arm(*STOP_IN_SUBMIT, session.pid)
     os.kill(session.pid, signal.SIGCONT)
-    cluster.wait(lambda: injection.is_stopped(session.pid), 'the submission')
+    cluster.wait(lambda: claviger.is_stopped(session.pid), 'the submission')
     session.close()
     revoke(leader, 'paused')
     follower.points.arm(*SLOW_SUBMIT, session.pid)
@@ -214,7 +213,7 @@ def backend_is_paused(cluster):
         raw, grant = begin_grant(member, 'paused')
         backend = claviger.backend_of(member, raw.socket)
         os.kill(backend, signal.SIGSTOP)
-        cluster.wait(lambda: injection.is_stopped(backend), 'the stop')
+        cluster.wait(lambda: claviger.is_stopped(backend), 'the stop')
         stream = grant()
         if how == 'reset':
             raw.socket.sendall(
@@ -240,7 +239,7 @@ def backend_is_paused_before_it_submits(cluster):
     backend = claviger.backend_of(member, raw.socket)
     member.points.arm(*STOP_IN_SUBMIT, backend)
     grant()
-    cluster.wait(lambda: injection.is_stopped(backend), 'the stop')
+    cluster.wait(lambda: claviger.is_stopped(backend), 'the stop')
     raw.close()
     outcome(lambda: revoke(member, 'paused'))
     member.points.arm(*SLOW_SUBMIT, backend)
@@ -347,15 +346,14 @@ def changes_at_all_members(cluster):
 
 
 def main():
-    cluster = Cluster(3, FLAGS, links=True, kind=Member)
-    for member in cluster:
-        member.points.pairs += [
-            SLOW_SUBMIT,
-            STOP_IN_SUBMIT,
-            STOP_WITH_PLAN,
-            SLOW_APPLY,
-        ]
-        member.env.update(member.points.env())
+    points = [
+        claviger.HOLD,
+        SLOW_SUBMIT,
+        STOP_IN_SUBMIT,
+        STOP_WITH_PLAN,
+        SLOW_APPLY,
+    ]
+    cluster = Cluster(3, FLAGS, links=True, console=True, points=points)
     cluster.start()
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='app')

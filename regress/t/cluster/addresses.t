@@ -16,11 +16,11 @@ import tempfile
 import threading
 
 import claviger
+from claviger import Cluster, tool
 from claviger.auth.certs import Authority
 from claviger.client import peerwire
 from claviger.deployment import document
-from claviger.server.catchup import FLAGS, is_refused, tool, wait_log
-from claviger.server.cluster import Cluster
+from claviger.server.catchup import FLAGS, is_refused, wait_log
 
 TAP = claviger.Tap()
 document.use_own_network(TAP, own_mounts=True)

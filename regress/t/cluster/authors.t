@@ -6,8 +6,6 @@ import os
 import random
 
 import claviger
-from claviger.auth import access
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -97,9 +95,7 @@ def test_restore(before):
     path = CLUSTER[0].save(CLUSTER.token)
     dumped = [
         json.loads(line)
-        for line in claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_dump'), path
-        )[1].splitlines()
+        for line in claviger.tool('clav_dump', path)[1].splitlines()
     ]
     TAP.equal(
         {
@@ -111,9 +107,9 @@ def test_restore(before):
         'clav_dump shows the authors in a snapshot',
     )
     CLUSTER.kill9()
-    restored = cluster.Cluster(1, kind=access.Member)
+    restored = claviger.Cluster(1, console=True)
     member = restored[0].restore(path).start()
-    restored.token = member.login('root', cluster.ROOT_PASSWORD)
+    restored.token = member.login('root', claviger.ROOT_PASSWORD)
     TAP.equal(
         records(member),
         before,
@@ -178,12 +174,7 @@ def test_quota_warning(member):
     os.mkdir(target, 0o700)
     with open(os.path.join(target, 'claviger.conf'), 'w') as file:
         file.write('quota_backend_bytes = 1048576\n')
-    _, output = claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_restore'),
-        member.save(token),
-        '-D',
-        target,
-    )
+    _, output = claviger.tool('clav_restore', member.save(token), '-D', target)
     TAP.like(
         output,
         'takes about %d MiB'
@@ -192,7 +183,7 @@ def test_quota_warning(member):
     )
 
 
-CLUSTER = cluster.Cluster(3, kind=access.Member)
+CLUSTER = claviger.Cluster(3, console=True)
 for MEMBER, OFFSET in zip(CLUSTER, (0, HOUR, -YEAR)):
     MEMBER.set_clock(OFFSET)
 CLUSTER.start()

@@ -5,9 +5,8 @@ import signal
 import socket
 
 import claviger
-from claviger.faults import injection
+from claviger import Cluster
 from claviger.server.catchup import FLAGS, ctl, is_refused, launch, wait_log
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -166,7 +165,7 @@ def test_auto():
     m3.args.pop()
     launch(m3, 'postmaster-memory-made=stop')
     cluster.wait(
-        lambda: injection.is_stopped(m3.process.pid), 'the end of the wait'
+        lambda: claviger.is_stopped(m3.process.pid), 'the end of the wait'
     )
     TAP.equal(
         ctl('status', m3)[0],

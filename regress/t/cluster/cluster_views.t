@@ -13,13 +13,11 @@ import struct
 import threading
 
 import claviger
-from claviger import wait_until
+from claviger import ROOT_PASSWORD, Cluster, pb, wait_until
 from claviger.auth import access, certs
 from claviger.auth.access import outcome
-from claviger.client import peerwire, watch
+from claviger.client import peerwire
 from claviger.client.peerwire import frame, receive
-from claviger.client.rpc import call, pb
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 ANSWER, CALL = 129, 131
@@ -116,7 +114,10 @@ def test_rows():
         [(['m1', 'm2', 'm3'], [])] * 3,
         'each member shows the sessions of all members',
     )
-    streams = [m2.watch(tokens['alice']), m3.watch(tokens['bob'])]
+    streams = [
+        access.open_watch(m2, tokens['alice']),
+        access.open_watch(m3, tokens['bob']),
+    ]
     outcome(lambda: m2.put('x', '', token=tokens['alice']))
     outcome(lambda: m3.put('y', '', token=tokens['bob']))
     query = (
@@ -174,7 +175,7 @@ def test_rows():
     for stream in streams:
         stream.close()
 
-    stream = watch.Stream(claviger.Client(m3, token=cluster.token))
+    stream = claviger.Stream(claviger.Client(m3, token=cluster.token))
     for i in range(500):
         stream.send(
             create_request=pb.WatchCreateRequest(
@@ -243,7 +244,7 @@ def test_users_and_certificates():
     root.ask("CREATE USER carol PASSWORD 'carol'")
     query = "SELECT member, certificate_issuer FROM sessions WHERE username = 'carol'"
     client = claviger.Client(m3)
-    call(client, 'Auth/Authenticate', name='carol', password='carol')
+    client.call('Auth/Authenticate', name='carol', password='carol')
     TAP.equal(
         ask(root, query)[0],
         ['m3|None'],
@@ -313,8 +314,8 @@ def test_kill():
 
 def test_compromised_backend():
     client = claviger.Client(m1, token=tokens['alice'])
-    outcome(lambda: call(client, 'KV/Put', key=b'k'))
-    outcome(lambda: call(client, 'KV/Put', key=b'be evil'))
+    outcome(lambda: client.put(b'k'))
+    outcome(lambda: client.put(b'be evil'))
     cluster.wait(
         lambda: 'evil: submit a put of root' in m1.log_text(), 'the attempts'
     )
@@ -398,13 +399,10 @@ def test_member_down():
         [down],
         'a cursor over two tables warns once about missing rows, before it is exhausted',
     )
-    for program in 'psql', os.path.join(claviger.BINDIR, 'clavsql'):
+    for program in 'psql', claviger.program('clavsql'):
         done = claviger.run(
             program,
-            '-h',
-            m1.dir,
-            '-p',
-            '5432',
+            *m1.socket_options(),
             '-U',
             'root',
             '-c',
@@ -513,7 +511,7 @@ def test_savepoints():
         ['42704', None],
         'ROLLBACK TO works after a statement that the admin worker has rejected',
     )
-    held = m2.points.arm(*access.HOLD)
+    held = m2.points.arm(*claviger.HOLD)
     put, rollback = roll_back(consoles[1], "PUT 'saved' '3'")
     m2.points.disarm(held)
     TAP.equal(
@@ -565,7 +563,8 @@ cluster = Cluster(
         '--trusted-ca-file=' + authority.ca,
         *map('--{}-file={}'.format, ('cert', 'key'), authority.issue('server')),
     ],
-    kind=access.Member,
+    console=True,
+    points=[claviger.HOLD],
 )
 m1, m2, m3 = cluster
 for variable in m1.points.env():  # injection points would turn the sandbox off

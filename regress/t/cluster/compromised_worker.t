@@ -12,11 +12,9 @@ import socket
 import subprocess
 
 import claviger
-from claviger import wait_until
+from claviger import Cluster, wait_until
 from claviger.auth import certs
-from claviger.client.rpc import call
 from claviger.faults import seccomp
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 # the system may lack these, or forbid them to everybody
@@ -91,9 +89,9 @@ class Target(claviger.Server):
         self.channel.send(('%s\t%s\t%s' % (name, target, other)).encode())
         return {b'0': False, b'1': True}[self.channel.recv(1)]
 
-    def put(self):
+    def put_once(self):
         client = claviger.Client(self)
-        response = call(client, 'KV/Put', key=b'a', value=b'b')
+        response = client.put(b'a', b'b')
         client.close()
         return response
 
@@ -101,7 +99,7 @@ class Target(claviger.Server):
         """Creates the archive, which was missing at the start.  Returns its
         files."""
         os.makedirs(self.at('backup/archive'), exist_ok=True)
-        self.put()
+        self.put_once()
         return wait_until(lambda: glob.glob(self.at('backup/archive/*')))
 
     def text(self):
@@ -323,7 +321,7 @@ def test_changing_files():
     os.kill(broker, signal.SIGKILL)
     TAP.ok(
         wait_until(lambda: claviger.raft_worker(target) != worker)
-        and target.wait_ready().put(),
+        and target.wait_ready().put_once(),
         'the raft worker is replaced when its file broker dies',
     )
     TAP.like(

@@ -15,10 +15,8 @@ import threading
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import pb, protos
+from claviger import ROOT_PASSWORD, Cluster, authpb, error_of, pb
 from claviger.server import catchup
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 CORRUPT = (grpc.StatusCode.DATA_LOSS, 'etcdserver: corrupt cluster')
@@ -76,7 +74,7 @@ def sql(member, query, user='root', password=ROOT_PASSWORD):
 
 
 def whole_log(member):
-    return claviger.log_since(member, 0)
+    return member.log_since(0)
 
 
 def alarms(member):
@@ -144,7 +142,7 @@ def churn(member, stop):
             revision = member.put(
                 'load%d' % (n % 7), str(n), lease=lease
             ).header.revision
-            member.call('KV/DeleteRange', key=b'load%d' % (n % 5))
+            member.delete(b'load%d' % (n % 5))
             if n % 6 == 0:
                 member.call('KV/Compact', revision=revision)
                 member.login('alice', 'alice')
@@ -462,7 +460,7 @@ def grant(member, kind):
     member.call(
         'Auth/RoleGrantPermission',
         name='app',
-        perm=protos['authpb'].Permission(permType=kind, key=b'k'),
+        perm=authpb.Permission(permType=kind, key=b'k'),
     )
 
 

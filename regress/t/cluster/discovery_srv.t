@@ -10,9 +10,10 @@ import subprocess
 import threading
 
 import claviger
+from claviger import Cluster
 from claviger.auth import certs
 from claviger.deployment import document
-from claviger.server.cluster import Cluster, EtcdMember
+from claviger.server.etcd import Etcd
 
 TAP = claviger.Tap()
 DOMAIN = 'example.test'
@@ -86,7 +87,7 @@ class ByTcp(socketserver.StreamRequestHandler):
 
 
 def start_name_server():
-    path = os.path.join(claviger._tmp, 'resolv.conf')
+    path = claviger.path('resolv.conf')
     with open(path, 'w') as file:
         file.write('nameserver 127.0.0.1\nsearch test\n')
     subprocess.run(['mount', '--bind', path, '/etc/resolv.conf'], check=True)
@@ -209,7 +210,7 @@ def test_certificates():
         'with a CA file, a peer certificate needs to name only its SRV target',
     )
     cluster.kill9()
-    twin = EtcdMember(cluster, 'm1', cluster[0].args)
+    twin = Etcd(cluster[0].args, cluster=cluster, name='m1')
     twin.peer_url = twin.listen_peer_url = cluster[0].peer_url
     twin.launch()
     TAP.ok(

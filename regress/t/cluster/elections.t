@@ -7,8 +7,7 @@ import signal
 import threading
 
 import claviger
-from claviger.client.rpc import pb
-from claviger.server.cluster import Cluster
+from claviger import Cluster, pb
 
 TAP = claviger.Tap()
 

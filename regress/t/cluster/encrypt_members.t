@@ -4,9 +4,8 @@ its own."""
 import os
 
 import claviger
+from claviger import Cluster, tool
 from claviger.client import console
-from claviger.server.catchup import tool
-from claviger.server.cluster import Cluster
 from claviger.storage.archives import save
 from claviger.storage.encryption import (
     CONVERT,

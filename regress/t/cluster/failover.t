@@ -8,8 +8,7 @@ import threading
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.server.cluster import Cluster
+from claviger import Cluster, error_of
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)
@@ -17,7 +16,7 @@ TIMED_OUT = (grpc.StatusCode.UNAVAILABLE, 'etcdserver: request timed out')
 
 
 def version(member, key):
-    return member.call('KV/Range', key=key).kvs[0].version
+    return member.range(key).kvs[0].version
 
 
 def all_members_serve(cluster):

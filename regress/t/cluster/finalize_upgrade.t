@@ -7,9 +7,8 @@ import tempfile
 import urllib.request
 
 import claviger
-from claviger.auth.access import HOLD
+from claviger import HOLD, Cluster
 from claviger.server import releases
-from claviger.server.cluster import Cluster
 from claviger.server.releases import NEWEST, OLD, has_newest_feature
 
 TAP = claviger.Tap()
@@ -17,7 +16,7 @@ FINALIZE = 'FINALIZE UPGRADE'
 
 
 def start_cluster(newest, **more):
-    cluster = Cluster(3, releases.ARGS, kind=releases.Member, **more)
+    cluster = Cluster(3, releases.ARGS, kind=releases.Upgradable, **more)
     cluster[0].args += [
         '--archive-timeout=50',
         '--archive-directory=' + tempfile.mkdtemp(dir=cluster[0].dir),
@@ -48,9 +47,7 @@ def tool(name, *arguments, newest=NEWEST):
     env = dict(
         os.environ, CLAVIGER_INJECT=','.join(releases.injections(newest))
     )
-    return claviger.run(
-        os.path.join(claviger.BINDIR, name), *arguments, env=env
-    )
+    return claviger.run(claviger.program(name), *arguments, env=env)
 
 
 def test_refusals(cluster, m1, m2, m3):
@@ -222,7 +219,7 @@ def test_snapshots(cluster, before):
     )
     tool('clav_restore', *recovery)
     for path, number in (before, OLD), (after, NEWEST), (recovered, NEWEST):
-        member = Cluster(1, kind=releases.Member)[0]
+        member = Cluster(1, kind=releases.Upgradable)[0]
         member.newest = NEWEST
         tool('clav_restore', path, '-D', member.data)
         marker = member.marker()
@@ -269,7 +266,7 @@ def test_back_too_late():
 
 
 def test_new_cluster():
-    cluster = Cluster(3, releases.ARGS, kind=releases.Member)
+    cluster = Cluster(3, releases.ARGS, kind=releases.Upgradable)
     m1, m2, m3 = cluster
     m1.newest = m2.newest = NEWEST
     m3.launch()

@@ -8,7 +8,7 @@ import shutil
 import grpc
 
 import claviger
-from claviger.client.rpc import pb
+from claviger import ROOT_PASSWORD, Cluster, pb
 from claviger.server.catchup import (
     FLAGS,
     are_equal,
@@ -17,7 +17,6 @@ from claviger.server.catchup import (
     table_dirs,
     wait_log,
 )
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(3, FLAGS, links=True)
@@ -62,7 +61,7 @@ def test_running_member():
     cluster.isolate(late)
     cluster.links.reset(late)
     one.put('gone', 'x')
-    one.call('KV/DeleteRange', key=b'gone')
+    one.delete(b'gone')
     one.call('KV/Compact', revision=fill('a'))
     old = one.put('twice', '1').header.revision
     one.put('twice', '2', lease=one.call('Lease/LeaseGrant', TTL=9000, ID=7).ID)

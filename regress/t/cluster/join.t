@@ -4,6 +4,7 @@ import os
 import re
 
 import claviger
+from claviger import Cluster
 from claviger.server.catchup import (
     FLAGS,
     are_equal,
@@ -13,7 +14,6 @@ from claviger.server.catchup import (
     table_dirs,
     wait_log,
 )
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(1, FLAGS, peer_tls=True)

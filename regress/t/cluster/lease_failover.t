@@ -8,8 +8,7 @@ import subprocess
 import time
 
 import claviger
-from claviger import error_of
-from claviger.server.cluster import Cluster
+from claviger import Cluster, error_of
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)

@@ -28,13 +28,11 @@ import traceback
 import grpc
 
 import claviger
-from claviger.auth import access
-from claviger.client import console, watch
-from claviger.client.rpc import pb
+from claviger import Cluster, pb
+from claviger.client import console
 from claviger.faults.localfaults import FAULTS
 from claviger.harness import privileges
 from claviger.server import reporters
-from claviger.server.cluster import Cluster
 from claviger.storage import volumes
 from claviger.workload import goclient
 
@@ -62,20 +60,18 @@ STALENESS_SECONDS = 1
 HEALTHY_CLIENT = 'a client of the healthy members'
 
 
-class Member(access.Member):
+def set_up_tls(member):
     """The Go clients and the other members connect with TLS, for which each
     member has its own copy of the key."""
-
-    def set_up_tls(self):
-        certificates = self.cluster.certificates
-        key = shutil.copy(certificates + '/server.key', self.dir)
-        self.tls_url = 'https://127.0.0.1:%d' % claviger.free_port()
-        self.args += [
-            '--listen-client-urls=%s,%s' % (self.url, self.tls_url),
-            '--cert-file=%s/server.crt' % certificates,
-            '--key-file=' + key,
-            '--peer-key-file=' + key,
-        ]
+    certificates = member.cluster.certificates
+    key = shutil.copy(certificates + '/server.key', member.dir)
+    member.tls_url = 'https://127.0.0.1:%d' % claviger.free_port()
+    member.args += [
+        '--listen-client-urls=%s,%s' % (member.url, member.tls_url),
+        '--cert-file=%s/server.crt' % certificates,
+        '--key-file=' + key,
+        '--peer-key-file=' + key,
+    ]
 
 
 def eventually(function, seconds=PATIENCE):
@@ -162,7 +158,7 @@ class Revocation:
         )
 
     def watch(self, member, **fields):
-        stream = watch.Stream(self.clients[member])
+        stream = claviger.Stream(self.clients[member])
         stream.send(
             create_request=pb.WatchCreateRequest(key=self.key, **fields)
         )
@@ -175,7 +171,7 @@ class Revocation:
             try:
                 member.call(
                     'Auth/RoleRevokePermission',
-                    2,
+                    timeout=2,
                     role=self.name,
                     key=self.key,
                     range_end=self.key[:-1] + b'0',
@@ -433,9 +429,11 @@ class Case:
 
     def check_expiry(self, member):
         def roles():
-            return member.call('Auth/UserGet', 2, name='holder').roles
+            return member.call('Auth/UserGet', timeout=2, name='holder').roles
 
-        lease = eventually(lambda: member.call('Lease/LeaseGrant', 2, TTL=1))
+        lease = eventually(
+            lambda: member.call('Lease/LeaseGrant', timeout=2, TTL=1)
+        )
         is_granted = eventually(
             lambda: execute(
                 member, "GRANT short_role TO holder UNTIL '1 second'"
@@ -444,12 +442,16 @@ class Case:
         self.check(
             lease
             and self.wait(
-                lambda: member.call('Lease/LeaseTimeToLive', 2, ID=lease.ID).TTL
+                lambda: member.call(
+                    'Lease/LeaseTimeToLive', timeout=2, ID=lease.ID
+                ).TTL
                 < 0
                 and lease.ID
                 not in [
                     each.ID
-                    for each in member.call('Lease/LeaseLeases', 2).leases
+                    for each in member.call(
+                        'Lease/LeaseLeases', timeout=2
+                    ).leases
                 ]
             ),
             'a lease expires',
@@ -493,9 +495,7 @@ class Case:
         for member in self.cluster:
             versions = {
                 kv.key.decode(): kv.version
-                for kv in member.call(
-                    'KV/Range', key=b'app/', range_end=b'app0'
-                ).kvs
+                for kv in member.range(b'app/', range_end=b'app0').kvs
             }
             problems += [
                 '%s has version %d of %s'
@@ -526,13 +526,13 @@ def run_fault(name, size, targets):
         size,
         ['--auth-max-staleness=%ds' % STALENESS_SECONDS],
         peer_tls=True,
-        kind=Member,
+        console=True,
     )
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, cluster.certificates)
         for member in cluster:
             stack.callback(shutil.rmtree, member.data)
-            member.set_up_tls()
+            set_up_tls(member)
             FAULTS[name].configure(member, stack)
         stack.callback(cluster.kill9)
         cluster.start().enable_auth()

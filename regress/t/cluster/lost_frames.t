@@ -10,10 +10,9 @@ import os
 import time
 
 import claviger
-from claviger import error_of
+from claviger import Cluster, error_of
 from claviger.faults.framerelay import KINDS, FrameRelays
 from claviger.server.catchup import forget_log
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)
@@ -35,7 +34,7 @@ CALLS = {
         member.keep_alive([LEASE], DEADLINE_SECONDS)
     ),
     'TimeToLive': lambda member: member.call(
-        'Lease/LeaseTimeToLive', DEADLINE_SECONDS, ID=LEASE
+        'Lease/LeaseTimeToLive', timeout=DEADLINE_SECONDS, ID=LEASE
     ),
 }
 # The calls at a follower that wait for each kind of frame.
@@ -170,7 +169,9 @@ def test_transfer_to_loser(cluster):
     with cluster.links.holding('MESSAGE_VOTE_RESULT', target):
         error = error_of(
             lambda: leader.call(
-                'Maintenance/MoveLeader', DEADLINE_SECONDS, targetID=target.id
+                'Maintenance/MoveLeader',
+                timeout=DEADLINE_SECONDS,
+                targetID=target.id,
             )
         )
     TAP.like(

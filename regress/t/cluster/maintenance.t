@@ -2,9 +2,7 @@
 """Compaction, the quota and alarms with three members."""
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import pb
-from claviger.server.cluster import Cluster
+from claviger import Cluster, error_of, pb
 
 TAP = claviger.Tap()
 RETENTION = 5
@@ -52,11 +50,7 @@ def test_quota(cluster):
         'the NOSPACE alarm names the follower at which the quota was exceeded',
     )
 
-    revision = (
-        cluster[0]
-        .call('KV/DeleteRange', key=b'big', range_end=b'bih')
-        .header.revision
-    )
+    revision = cluster[0].delete(b'big', range_end=b'bih').header.revision
     small.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(
         small.status().dbSizeInUse < 50000,

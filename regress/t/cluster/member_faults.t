@@ -11,10 +11,9 @@ import signal
 import socket
 
 import claviger
-from claviger.auth import access
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.auth.access import outcome, reads, writes
 from claviger.server import reporters
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
@@ -305,7 +304,7 @@ def test_keys(cluster):
 
 
 def main():
-    cluster = Cluster(3, kind=access.Member)
+    cluster = Cluster(3, console=True)
     for member in cluster:
         for name in 'audit', 'keys':
             os.mkdir(os.path.join(member.dir, name), 0o700)

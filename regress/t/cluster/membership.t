@@ -8,9 +8,7 @@ import re
 import subprocess
 
 import claviger
-from claviger import error_of, page
-from claviger.client.rpc import call
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import ROOT_PASSWORD, Cluster, error_of, page
 
 TAP = claviger.Tap()
 NOWHERE = 'http://127.0.0.1:1'
@@ -353,7 +351,7 @@ def test_calls_at_removed_member():
 
     def put_forever():
         while True:
-            call(client, 'KV/Put', key=b'k')
+            client.put(b'k')
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(error_of, put_forever)

@@ -6,10 +6,9 @@ import subprocess
 import urllib.request
 
 import claviger
-from claviger import wait_until
+from claviger import Cluster, wait_until
 from claviger.client import peerwire
 from claviger.server import promcheck
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 

@@ -9,9 +9,9 @@ import struct
 import tempfile
 
 import claviger
+from claviger import Cluster, tool
 from claviger.client import peerwire
-from claviger.server.catchup import FLAGS, tool
-from claviger.server.cluster import Cluster
+from claviger.server.catchup import FLAGS
 
 TAP = claviger.Tap()
 DIR = tempfile.mkdtemp(prefix='binding-')

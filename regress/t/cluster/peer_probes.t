@@ -4,9 +4,9 @@ and tell a slow member from a wrong clock."""
 import urllib.request
 
 import claviger
+from claviger import Cluster
 from claviger.auth import access
 from claviger.server import promcheck
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 ROUND_TRIP = 'etcd_network_peer_round_trip_time_seconds'
@@ -59,9 +59,7 @@ def clock_lines(member):
 
 
 # A stream outlasts a silence of two election timeouts.
-cluster = Cluster(
-    3, ['--election-timeout=4000'], links=True, kind=access.Member
-)
+cluster = Cluster(3, ['--election-timeout=4000'], links=True, console=True)
 for member in cluster:
     member.set_clock(0)
 cluster.start()
@@ -166,7 +164,7 @@ for member in near, leader:
     cluster.cut(far, member, both=False)
     member.set_clock(1)
 wait_probes(near, leader, 2)
-is_corrected = far.has_clock(1)
+is_corrected = access.has_clock(far, 1)
 if TAP.requires(
     None not in (offset(far, near), offset(far, leader)),
     'the readings have expired on this slow machine',

@@ -6,8 +6,8 @@ import socket
 import threading
 
 import claviger
+from claviger import Cluster
 from claviger.client import peerwire
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 ESTABLISHED = 'established TCP streaming connection with remote peer'

@@ -5,20 +5,19 @@ changes."""
 import os
 import shutil
 import ssl
-import struct
 import subprocess
 import tempfile
 import time
 
 import claviger
-from claviger import wait_until
+from claviger import Cluster, wait_until
 from claviger.auth import certs
 from claviger.auth.keytrace import has_key
 from claviger.client import peerwire
 from claviger.harness import privileges
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
+CLOCK = claviger.Clock()
 DIR = tempfile.mkdtemp(prefix='peer-tls-')
 
 
@@ -40,13 +39,6 @@ def make_files():
     authority.crl('list.crl')
     authority.revoke('second')
     authority.crl('second.crl')
-    set_clock(0)
-
-
-def set_clock(seconds):
-    fd = os.open(at('clock'), os.O_WRONLY | os.O_CREAT)
-    os.write(fd, struct.pack('=q', seconds))
-    os.close(fd)
 
 
 def install(source, target):
@@ -76,12 +68,7 @@ def configure(member, **changes):
 
 def ctl_reload(member):
     return subprocess.run(
-        [
-            os.path.join(claviger.BINDIR, 'clav_ctl'),
-            'reload',
-            '-D',
-            member.data,
-        ],
+        [claviger.program('clav_ctl'), 'reload', '-D', member.data],
         capture_output=True,
         text=True,
     )
@@ -291,15 +278,13 @@ def revocation_and_expiry(m1, m2):
         wait_until(can_write, 60),
         'a revoked member reconnects with a new certificate, without a reload',
     )
-    if claviger.SANITIZER:
-        return TAP.skip('expiry: the clock cannot be moved under a sanitizer')
-    set_clock(31 * 86400)
+    CLOCK.set(31 * 86400)
     logs(
         m1,
         'member %x: its certificate has expired' % m2.id,
         "a stream is closed when the peer's certificate expires",
     )
-    set_clock(0)
+    CLOCK.set(0)
 
 
 def main():
@@ -313,10 +298,7 @@ def main():
         member.args += ['--config-file=' + at(member.name + '.conf')]
         give(member, name)
         configure(member)
-    if not claviger.SANITIZER:
-        m1.env.update(
-            LD_PRELOAD=claviger.CLOCKJUMP, CLOCKJUMP_CONTROL=at('clock')
-        )
+    m1.env.update(CLOCK.env)
     cluster.start()
     accepting(m1)
     left = (

@@ -10,8 +10,8 @@ import urllib.request
 import grpc
 
 import claviger
-from claviger.auth import access, certs
-from claviger.server.cluster import Cluster
+from claviger import Cluster
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
@@ -60,92 +60,93 @@ SETTINGS = {
 }
 
 
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.metrics_url = 'http://127.0.0.1:%d' % claviger.free_port()
-        self.args += [
-            '--config-file=%s/conf' % self.dir,
-            '--listen-metrics-urls=' + self.metrics_url,
-            '--listen-client-urls=%s,https://127.0.0.1:%d'
-            % (self.url, claviger.free_port()),
-        ]
-        self.write()
+def new_cluster(size):
+    """Each member has the usual policy in files of its own."""
+    cluster = Cluster(size, ARGS, console=True, metrics=True)
+    for member in cluster:
+        configure(member)
+    return cluster
 
-    def write(self, files={}, **settings):
-        """The usual policy, with these changes."""
-        lines = [
-            '%s = %s;\n'
-            % (
-                name,
-                (
-                    '"%s"' % value
-                    if isinstance(value, str)
-                    else str(value).lower()
-                ),
+
+def configure(member):
+    member.args += [
+        '--config-file=%s/conf' % member.dir,
+        '--listen-client-urls=%s,https://127.0.0.1:%d'
+        % (member.url, claviger.free_port()),
+    ]
+    write_policy(member)
+    return member
+
+
+def write_policy(member, files={}, **settings):
+    """The usual policy, with these changes."""
+    lines = [
+        '%s = %s;\n'
+        % (
+            name,
+            '"%s"' % value if isinstance(value, str) else str(value).lower(),
+        )
+        for name, value in {**SETTINGS, **settings}.items()
+    ]
+    for name, text in {**FILES, 'conf': ''.join(lines), **files}.items():
+        path = pathlib.Path(member.dir, name)
+        text = text.replace('{dir}', member.dir)
+        if not path.exists() or path.read_text() != text:
+            path.with_suffix('.new').write_text(text)
+            path.with_suffix('.new').chmod(0o600)
+            path.with_suffix('.new').rename(path)
+
+
+def reload_policy(member, files={}, **settings):
+    """Returns whether the server has taken the change."""
+    write_policy(member, files, **settings)
+    return claviger.try_reload(member)[0] == 0
+
+
+def metrics_page(member):
+    return (
+        urllib.request.urlopen(member.metrics_url + '/metrics', timeout=60)
+        .read()
+        .decode()
+    )
+
+
+def sees(member, other):
+    """The parts in which the other member differs; None if it has not reported."""
+    found = re.findall(
+        r'claviger_policy_difference\{member="%x",part="(\w+)"\} (\d)'
+        % other.id,
+        metrics_page(member),
+    )
+    return {part for part, value in found if value == '1'} if found else None
+
+
+def serves(member):
+    """A refusal is a response too."""
+    if member.state() != 'ready':
+        with claviger.open_connection(member) as sock:
+            sock.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+            # the postmaster would have accepted the earlier connection by the
+            # time it has served a later one
+            urllib.request.urlopen(
+                member.metrics_url + '/livez', timeout=60 * claviger.SLOW
+            ).close()
+            return bool(
+                claviger.backends_of(member, [sock.getsockname()[1]])
+                or select.select([sock], [], [], 0)[0]
             )
-            for name, value in {**SETTINGS, **settings}.items()
-        ]
-        for name, text in {**FILES, 'conf': ''.join(lines), **files}.items():
-            path = pathlib.Path(self.dir, name)
-            text = text.replace('{dir}', self.dir)
-            if not path.exists() or path.read_text() != text:
-                path.with_suffix('.new').write_text(text)
-                path.with_suffix('.new').chmod(0o600)
-                path.with_suffix('.new').rename(path)
-
-    def reload(self, files={}, **settings):
-        """Returns whether the server has taken the change."""
-        self.write(files, **settings)
-        return claviger.try_reload(self)[0] == 0
-
-    def metrics(self):
-        return (
-            urllib.request.urlopen(self.metrics_url + '/metrics', timeout=60)
-            .read()
-            .decode()
-        )
-
-    def sees(self, other):
-        """The parts in which the other member differs; None if it has not
-        reported."""
-        found = re.findall(
-            r'claviger_policy_difference\{member="%x",part="(\w+)"\} (\d)'
-            % other.id,
-            self.metrics(),
-        )
-        return (
-            {part for part, value in found if value == '1'} if found else None
-        )
-
-    def serves(self):
-        """A refusal is a response too."""
-        if self.state() != 'ready':
-            with claviger.open_connection(self) as sock:
-                sock.sendall(
-                    b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n'
-                )
-                # the postmaster would have accepted the earlier connection by
-                # the time it has served a later one
-                urllib.request.urlopen(
-                    self.metrics_url + '/livez', timeout=60 * claviger.SLOW
-                ).close()
-                return bool(
-                    claviger.backends_of(self, [sock.getsockname()[1]])
-                    or select.select([sock], [], [], 0)[0]
-                )
-        error = claviger.error_of(
-            lambda: self.call('KV/Range', token='', key=b'k')
-        )
-        return error is None or error[0] not in (
-            grpc.StatusCode.DEADLINE_EXCEEDED,
-            grpc.StatusCode.UNAVAILABLE,
-        )
+    error = claviger.error_of(lambda: member.range(b'k', token=''))
+    return error is None or error[0] not in (
+        grpc.StatusCode.DEADLINE_EXCEEDED,
+        grpc.StatusCode.UNAVAILABLE,
+    )
 
 
 def expect(m1, m3, parts, name):
-    claviger.wait_until(lambda: m1.sees(m3) == parts == m3.sees(m1), step=0.05)
-    TAP.equal((m1.sees(m3), m3.sees(m1)), (parts, parts), name)
+    claviger.wait_until(
+        lambda: sees(m1, m3) == parts == sees(m3, m1), step=0.05
+    )
+    TAP.equal((sees(m1, m3), sees(m3, m1)), (parts, parts), name)
 
 
 def test_parts(cluster, m1, m2, m3):
@@ -159,7 +160,7 @@ def test_parts(cluster, m1, m2, m3):
     )
     same_list = read(CA.crl('again.pem', expired=True))
     CA.revoke('eve')
-    m3.reload({'hba': '# none for mallory\n' + RULES.split('\n', 1)[1]})
+    reload_policy(m3, {'hba': '# none for mallory\n' + RULES.split('\n', 1)[1]})
     expect(
         m1,
         m3,
@@ -180,11 +181,12 @@ def test_parts(cluster, m1, m2, m3):
         'the log names the member and the part of the policy that differs',
     )
     TAP.ok(
-        m3.restart().serves(),
+        serves(m3.restart()),
         'a member that has served before keeps serving with a different policy after a restart',
     )
 
-    m3.reload(
+    reload_policy(
+        m3,
         {
             'hba': '# a comment\n\n' + RULES.replace(' ', ' \t'),
             'ident': 'people CN:b a\n',
@@ -198,7 +200,8 @@ def test_parts(cluster, m1, m2, m3):
         {'ident_file'},
         'a changed ident map is a difference, unlike whitespace, comments, CRL dates and the audit path',
     )
-    m3.reload(
+    reload_policy(
+        m3,
         {
             'jwt.pub': PUBLIC + NEXT_PUBLIC,
             'ca': read(CA.ca) + read(OTHER_CA.ca),
@@ -222,10 +225,15 @@ def test_parts(cluster, m1, m2, m3):
         },
         'changed JWT keys, CAs, CRLs, module options and settings are reported as differences',
     )
-    m1.reload(
-        {'jwt.pub': NEXT_PUBLIC + PUBLIC, 'ca': read(OTHER_CA.ca) + read(CA.ca)}
+    reload_policy(
+        m1,
+        {
+            'jwt.pub': NEXT_PUBLIC + PUBLIC,
+            'ca': read(OTHER_CA.ca) + read(CA.ca),
+        },
     )
-    m3.reload(
+    reload_policy(
+        m3,
         {
             'jwt.pub': PUBLIC + NEXT_PUBLIC,
             'ca': read(CA.ca) + read(OTHER_CA.ca),
@@ -244,8 +252,8 @@ def test_parts(cluster, m1, m2, m3):
         },
         'client certificate settings are differences, unlike the order of keys and CAs',
     )
-    m1.reload()
-    m3.reload()
+    reload_policy(m1)
+    reload_policy(m3)
     expect(
         m1, m3, set(), 'no difference is reported once the policies match again'
     )
@@ -257,14 +265,16 @@ def test_parts(cluster, m1, m2, m3):
 
 
 def test_without_reload(cluster, m1, m2, m3):
-    m3.write({'abac': ''})
+    write_policy(m3, {'abac': ''})
     expect(
         m1,
         m3,
         {'modules'},
         "a change to a module's rule file is reported without a reload",
     )
-    m3.write({'users': 'bob:*\neve:*\n', 'ca': read(OTHER_CA.ca) + read(CA.ca)})
+    write_policy(
+        m3, {'users': 'bob:*\neve:*\n', 'ca': read(OTHER_CA.ca) + read(CA.ca)}
+    )
     claviger.run(
         'openssl',
         's_client',
@@ -277,9 +287,11 @@ def test_without_reload(cluster, m1, m2, m3):
         {'modules', 'trusted_ca_file'},
         "changes to an HBA module's file and to the CA file are reported without a reload",
     )
-    m3.reload()
+    reload_policy(m3)
     TAP.ok(
-        not m3.reload({'hba': '', 'jwt.pub': PUBLIC + NEXT_PUBLIC}, nonsense=1),
+        not reload_policy(
+            m3, {'hba': '', 'jwt.pub': PUBLIC + NEXT_PUBLIC}, nonsense=1
+        ),
         'a reload with an unknown setting fails',
     )
     expect(
@@ -288,7 +300,7 @@ def test_without_reload(cluster, m1, m2, m3):
         {'auth_token'},
         'after a failed reload, the new JWT keys are compared but the new HBA rules are not',
     )
-    m3.reload()
+    reload_policy(m3)
     for member in m1, m3:
         os.unlink(os.path.join(member.dir, 'users'))
     TAP.ok(
@@ -306,8 +318,9 @@ def test_without_reload(cluster, m1, m2, m3):
         {'modules'},
         'an unreadable policy file counts as different, even from another unreadable one',
     )
-    m1.write()
-    m3.reload(
+    write_policy(m1)
+    reload_policy(
+        m3,
         {'hba': RULES + 'host x all reject\n', 'ident': ''},
         local_policy='hba_file',
     )
@@ -318,16 +331,16 @@ def test_without_reload(cluster, m1, m2, m3):
         'local_policy accepts a difference of the named part only',
     )
     TAP.ok(
-        not m3.reload(local_policy='hba'),
+        not reload_policy(m3, local_policy='hba'),
         'local_policy rejects an unknown part',
     )
-    m3.reload()
+    reload_policy(m3)
 
 
 def test_replacement(cluster, m1, m2, m3):
     def join(**settings):
-        new = cluster.add(via=m1)
-        new.write(**settings)
+        new = configure(cluster.add(via=m1))
+        write_policy(new, **settings)
         new.launch()
         cluster.wait(
             lambda: new.state() in ('mismatch', 'ready'), 'the comparison'
@@ -337,7 +350,7 @@ def test_replacement(cluster, m1, m2, m3):
     cluster.remove(m3)
     m4 = join(hba_file='')
     TAP.ok(
-        not m4.serves() and m4.state() == 'mismatch',
+        not serves(m4) and m4.state() == 'mismatch',
         'a new member without the HBA rules serves no clients',
     )
     TAP.like(
@@ -346,13 +359,11 @@ def test_replacement(cluster, m1, m2, m3):
         'a new member logs that it serves no clients because hba_file differs',
     )
     TAP.ok(
-        claviger.wait_until(lambda: 'hba_file' in (m1.sees(m4) or ())),
+        claviger.wait_until(lambda: 'hba_file' in (sees(m1, m4) or ())),
         "the other members' metrics show that the new member's hba_file differs",
     )
     TAP.like(
-        claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data
-        )[1],
+        claviger.tool('clav_ctl', 'status', '-D', m4.data)[1],
         'access policy',
         'clav_ctl status reports the access policy mismatch',
     )
@@ -400,27 +411,27 @@ def test_replacement(cluster, m1, m2, m3):
         'the comparison',
     )
     TAP.ok(
-        not m4.serves() and not m5.serves(),
+        not serves(m4) and not serves(m5),
         'a mismatched member does not serve after a restart, or when a second one agrees with it',
     )
-    m2.reload(hba_file='', local_policy='all')
+    reload_policy(m2, hba_file='', local_policy='all')
     cluster.wait(
         lambda: 'member %x (m2) no longer differs' % m2.id in m4.log_text(),
         'the report of m2',
     )
     TAP.ok(
-        not m4.serves(),
+        not serves(m4),
         'a mismatched member does not serve because it matches a member with local_policy',
     )
-    m2.reload()
-    m4.reload()
+    reload_policy(m2)
+    reload_policy(m4)
     TAP.ok(
-        m4.wait_ready().serves(),
+        serves(m4.wait_ready()),
         'a mismatched member starts serving once it has the same rules',
     )
-    m5.reload(hba_file='', local_policy='hba_file,ident_file,modules')
+    reload_policy(m5, hba_file='', local_policy='hba_file,ident_file,modules')
     TAP.ok(
-        m5.wait_ready().serves(),
+        serves(m5.wait_ready()),
         'a mismatched member starts serving once local_policy allows the difference',
     )
 
@@ -429,10 +440,10 @@ def test_restore(cluster):
     snapshot = os.path.join(cluster[0].dir, 'snapshot.db')
     cluster.etcdctl('snapshot', 'save', snapshot, members=[cluster[0]])
     cluster.stop()
-    restored = Cluster(5, ARGS, kind=Member)
+    restored = new_cluster(5)
     for member in restored:
-        claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_restore'),
+        claviger.tool(
+            'clav_restore',
             snapshot,
             '-D',
             member.data,
@@ -446,7 +457,7 @@ def test_restore(cluster):
     m1, m2, m3, m4, m5 = restored
     m3.args[-1] = m3.args[-1].replace('//127.0.0.1', '//0.0.0.0', 1)
     for member in m4, m5:
-        member.write(modules='audit_log file={dir}/audit')
+        write_policy(member, modules='audit_log file={dir}/audit')
     for member in m1, m3, m4:
         member.launch()
     restored.wait(
@@ -454,12 +465,12 @@ def test_restore(cluster):
         'the comparison',
     )
     TAP.ok(
-        not any(member.serves() for member in (m1, m3, m4)),
+        not any(serves(member) for member in (m1, m3, m4)),
         'three restored members with different policies serve no clients',
     )
     m2.start()
     TAP.ok(
-        m1.wait_ready().serves() and not m4.serves(),
+        serves(m1.wait_ready()) and not serves(m4),
         'a fourth restored member lets only the member with the same policy serve',
     )
     TAP.ok(
@@ -482,16 +493,16 @@ def test_restore(cluster):
         'the loss',
     )
     TAP.ok(
-        not m4.serves() and not m5.serves(),
+        not serves(m4) and not serves(m5),
         'two mismatched members do not start serving when the serving members are gone',
     )
     restored.kill9()
 
 
 def test_move_of_single_server():
-    cluster = Cluster(1, ARGS, kind=Member).start()
-    old, new = cluster[0], cluster.add()
-    new.write(hba_file='')
+    cluster = new_cluster(1).start()
+    old, new = cluster[0], configure(cluster.add())
+    write_policy(new, hba_file='')
     new.launch()
     cluster.wait(
         lambda: new.state() == 'mismatch'
@@ -501,7 +512,7 @@ def test_move_of_single_server():
     cluster.remove(old, via=old)
     old.wait_exit()
     TAP.ok(
-        not new.serves(),
+        not serves(new),
         'a mismatched member does not start serving when it becomes the only member',
     )
     new.stop()
@@ -513,7 +524,7 @@ def test_move_of_single_server():
         ),
         'a mismatched sole member logs that no serving member is connected',
     )
-    new.reload(hba_file='', local_policy='all')
+    reload_policy(new, hba_file='', local_policy='all')
     TAP.ok(
         new.wait_ready().call('Maintenance/Status'),
         'a mismatched sole member starts serving once local_policy is set',
@@ -522,7 +533,7 @@ def test_move_of_single_server():
 
 
 def main():
-    cluster = Cluster(3, ARGS, kind=Member).start()
+    cluster = new_cluster(3).start()
     cluster.enable_auth()
     for test in test_parts, test_without_reload, test_replacement:
         test(cluster, *cluster)

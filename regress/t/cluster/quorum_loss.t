@@ -5,15 +5,8 @@ import os
 import signal
 
 import claviger
-from claviger.server.catchup import (
-    FLAGS,
-    are_equal,
-    ctl,
-    launch,
-    tool,
-    wait_log,
-)
-from claviger.server.cluster import Cluster
+from claviger import Cluster, tool
+from claviger.server.catchup import FLAGS, are_equal, ctl, launch, wait_log
 
 TAP = claviger.Tap()
 

@@ -4,8 +4,8 @@ stops or catches up."""
 import shutil
 
 import claviger
-from claviger.server.catchup import are_equal, launch, put_uncommitted, tool
-from claviger.server.cluster import Cluster
+from claviger import Cluster, tool
+from claviger.server.catchup import are_equal, launch, put_uncommitted
 
 TAP = claviger.Tap()
 LOST = 'this member has lost acknowledged writes'

@@ -10,14 +10,10 @@ import time
 import grpc
 
 import claviger
+from claviger import pb
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-CL, MA, KV = (
-    'etcdserverpb.Cluster/',
-    'etcdserverpb.Maintenance/',
-    'etcdserverpb.KV/',
-)
+CL, MA = 'etcdserverpb.Cluster/', 'etcdserverpb.Maintenance/'
 S = grpc.StatusCode
 NOT_ENOUGH = (
     S.UNKNOWN,
@@ -60,12 +56,7 @@ class Etcd:
         end = time.time() + 30 * claviger.SLOW
         while time.time() < end:
             try:
-                self.client.call(
-                    KV + 'Put',
-                    E.PutRequest(key=b'up'),
-                    E.PutResponse,
-                    timeout=1,
-                )
+                self.client.put(b'up', timeout=1)
                 return
             except grpc.RpcError:
                 time.sleep(0.1)
@@ -85,15 +76,13 @@ class Side:
         self.own_id = self.members()[0].ID
 
     def members(self):
-        return self.client.call(
-            CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse
-        ).members
+        return self.client.call('Cluster/MemberList').members
 
-    def outcome(self, method, request, response):
+    def outcome(self, method, request):
         """Error, or the members it answers without what differs from side to
         side."""
         try:
-            answer = self.client.call(method, request, response)
+            answer = self.client.call(method, request)
         except grpc.RpcError as error:
             return (error.code(), error.details())
         members = getattr(answer, 'members', [])
@@ -111,40 +100,18 @@ class Side:
 def requests(side):
     """What is sent to both; each answer must be the same."""
     me, peer = side.own_id, side.peer
-    add = lambda **f: (
-        CL + 'MemberAdd',
-        E.MemberAddRequest(**f),
-        E.MemberAddResponse,
-    )
-    remove = lambda i: (
-        CL + 'MemberRemove',
-        E.MemberRemoveRequest(ID=i),
-        E.MemberRemoveResponse,
-    )
+    add = lambda **f: (CL + 'MemberAdd', pb.MemberAddRequest(**f))
+    remove = lambda i: (CL + 'MemberRemove', pb.MemberRemoveRequest(ID=i))
     update = lambda i, *u: (
         CL + 'MemberUpdate',
-        E.MemberUpdateRequest(ID=i, peerURLs=u),
-        E.MemberUpdateResponse,
+        pb.MemberUpdateRequest(ID=i, peerURLs=u),
     )
-    promote = lambda i: (
-        CL + 'MemberPromote',
-        E.MemberPromoteRequest(ID=i),
-        E.MemberPromoteResponse,
-    )
-    move = lambda i: (
-        MA + 'MoveLeader',
-        E.MoveLeaderRequest(targetID=i),
-        E.MoveLeaderResponse,
-    )
-    yield 'MemberList', (
-        CL + 'MemberList',
-        E.MemberListRequest(),
-        E.MemberListResponse,
-    )
+    promote = lambda i: (CL + 'MemberPromote', pb.MemberPromoteRequest(ID=i))
+    move = lambda i: (MA + 'MoveLeader', pb.MoveLeaderRequest(targetID=i))
+    yield 'MemberList', (CL + 'MemberList', pb.MemberListRequest())
     yield 'linearizable MemberList', (
         CL + 'MemberList',
-        E.MemberListRequest(linearizable=True),
-        E.MemberListResponse,
+        pb.MemberListRequest(linearizable=True),
     )
     yield 'MemberAdd without URLs', add()
     for url in (
@@ -182,9 +149,7 @@ def test_same(ours, etcd):
         )
     TAP.equal(
         ours.outcome(
-            CL + 'MemberRemove',
-            E.MemberRemoveRequest(ID=ours.own_id),
-            E.MemberRemoveResponse,
+            CL + 'MemberRemove', pb.MemberRemoveRequest(ID=ours.own_id)
         ),
         NOT_ENOUGH,
         'the only member cannot be removed',
@@ -196,8 +161,7 @@ def test_own(ours):
     more members."""
     update = lambda url: ours.outcome(
         CL + 'MemberUpdate',
-        E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
-        E.MemberUpdateResponse,
+        pb.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
     )
     for url in ('bad', OTHER + ',' + ours.peer):
         TAP.equal(
@@ -217,14 +181,14 @@ def test_own(ours):
         1,
         'the cluster still has one member after the updates',
     )
-    ours.client.call(KV + 'Put', E.PutRequest(key=b'k'), E.PutResponse)
+    ours.client.put(b'k')
     TAP.ok(True, 'the member accepts writes after the updates')
 
 
 def test_downgrade(ours):
-    D = E.DowngradeRequest
+    D = pb.DowngradeRequest
     ask = lambda action, version='': ours.outcome(
-        MA + 'Downgrade', D(action=action, version=version), E.DowngradeResponse
+        MA + 'Downgrade', D(action=action, version=version)
     )
     form = (
         S.INVALID_ARGUMENT,

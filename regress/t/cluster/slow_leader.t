@@ -6,9 +6,9 @@ import os
 import signal
 
 import claviger
-from claviger.client.rpc import padded_txn, pb
+from claviger import Cluster, pb
+from claviger.client.rpc import padded_txn
 from claviger.server import reporters
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LOG, APPLY = 'logthread-before-append', 'apply-before-batch'
@@ -137,7 +137,7 @@ def followers_hang(cluster):
     leader, followers = cluster.leader(), cluster.followers()
     for member in followers:
         hold(member, LOG)
-    claviger.error_of(lambda: leader.call('KV/Put', 1, key=b'k'))
+    claviger.error_of(lambda: leader.put(b'k', timeout=1))
     TAP.like(
         lambda: reporters.status(leader),
         '(?s)^0 of 3 .*, majority lags, ',
@@ -158,7 +158,7 @@ def all_hang(cluster):
     position = len(leader.log_text())
     for member in cluster:
         hold(member, LOG)
-    claviger.error_of(lambda: leader.call('KV/Put', 1, key=b'k'))
+    claviger.error_of(lambda: leader.put(b'k', timeout=1))
     TAP.ok(
         claviger.wait_until(
             lambda: all(

@@ -7,9 +7,9 @@ import socket
 import struct
 
 import claviger
+from claviger import Cluster
 from claviger.client.peerwire import FORMAT, receive
 from claviger.server.catchup import FLAGS, launch, table_dirs, wait_log
-from claviger.server.cluster import Cluster
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
@@ -29,7 +29,7 @@ HELLO, ANSWER, CALL = 128, 129, 131
 
 def seal(data):
     return data + struct.pack(
-        '<I', logfiles._crc(data, 0xFFFFFFFF) ^ 0xFFFFFFFF
+        '<I', logfiles.crc32c(data, 0xFFFFFFFF) ^ 0xFFFFFFFF
     )
 
 

@@ -6,8 +6,7 @@ import signal
 import grpc
 
 import claviger
-from claviger.client.rpc import pb
-from claviger.server.cluster import Cluster
+from claviger import Cluster, pb
 
 TAP = claviger.Tap()
 STALL_SECONDS = 4

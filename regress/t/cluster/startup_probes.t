@@ -9,7 +9,7 @@ import ssl
 import urllib.request
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 
 TAP = claviger.Tap()
 PLAIN, TLS = (

@@ -16,9 +16,8 @@ import urllib.request
 import grpc
 
 import claviger
-from claviger.client.watch import Stream
+from claviger import Cluster, Stream
 from claviger.server import reporters
-from claviger.server.cluster import Cluster
 from claviger.storage import volumes
 from claviger.storage.volumes import MIB, is_set_aside
 
@@ -117,13 +116,7 @@ def full_follower(members):
     )
     channel.close()
     TAP.like(
-        claviger.run(
-            os.path.join(claviger.BINDIR, 'clavsql'),
-            '-D',
-            full.data,
-            '-c',
-            'SELECT 1',
-        )[1],
+        claviger.tool('clavsql', '-D', full.data, '-c', 'SELECT 1')[1],
         'set aside for lack of disk space',
         'the console of the member that is set aside turns its clients away',
     )
@@ -153,7 +146,7 @@ def full_follower(members):
         'the full member is taken back when the quorum needs it, and then raises NOSPACE',
     )
     TAP.equal(
-        other.call('KV/DeleteRange', key=b'k/secret').deleted,
+        other.delete(b'k/secret').deleted,
         1,
         'keys can be deleted with the help of the full member',
     )
@@ -325,12 +318,12 @@ def fragmented_member(members):
     volumes.fill(full.data)
     full.resume()
     members.wait(
-        lambda: 'is set aside' in claviger.log_since(full, position),
+        lambda: 'is set aside' in full.log_since(position),
         'the member to step aside',
     )
     await_return(full)
     TAP.like(
-        claviger.log_since(full, position),
+        full.log_since(position),
         'defragmenting the tables',
         'a member that is set aside defragments if that ends its shortage',
     )

@@ -7,10 +7,8 @@ import re
 import subprocess
 
 import claviger
-from claviger.auth.access import HOLD, Member
+from claviger import HOLD, Cluster, pb, protos
 from claviger.client import jsonclient, rawhttp2
-from claviger.client.rpc import pb, protos
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 UNKNOWN, DEADLINE_EXCEEDED, UNAVAILABLE = 2, 4, 14
@@ -95,7 +93,10 @@ def json_status(member, path, **headers):
 
 def main():
     cluster = Cluster(
-        3, ['--heartbeat-interval=50', '--election-timeout=500'], kind=Member
+        3,
+        ['--heartbeat-interval=50', '--election-timeout=500'],
+        console=True,
+        points=[claviger.HOLD],
     ).start()
     member = cluster.followers()[0]
     member.put('k', 'first')

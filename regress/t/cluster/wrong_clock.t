@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-long: no asan
 """One member of three, leader or follower, has a clock that is a day ahead or
 behind.  Nothing expires early or late."""
 import json
@@ -7,7 +6,8 @@ import os
 import time
 
 import claviger
-from claviger.auth import access, jwts
+from claviger import Cluster, write
+from claviger.auth import jwts
 from claviger.auth.access import (
     BAD_TOKEN,
     DENIED,
@@ -17,8 +17,6 @@ from claviger.auth.access import (
     writes,
 )
 from claviger.auth.certs import openssl
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DAY, HOUR = 86400, 3600
@@ -157,11 +155,7 @@ def test_restarts(cluster):
 
 
 def main():
-    if not TAP.requires(
-        not claviger.SANITIZER, 'sanitizers want to be loaded first'
-    ):
-        TAP.done()
-    cluster = Cluster(3, kind=access.Member)
+    cluster = Cluster(3, console=True)
     key = os.path.join(cluster[0].dir, 'key')
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
         file.write('k' * 32)

@@ -12,8 +12,7 @@ import re
 import resource
 
 import claviger
-from claviger.client import console, rpc
-from claviger.client.rpc import call
+from claviger.client import console
 from claviger.faults import injection
 
 TAP = claviger.Tap()
@@ -58,7 +57,9 @@ def restart():
     server.kill9()
     server.start()
     sql = console.Client(server)
-    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+    root = claviger.Client(
+        server, token=claviger.token_of(server, 'root', 'root')
+    )
 
 
 def nearest(name, good, wanted):
@@ -95,14 +96,8 @@ def check(title, values):
         name for name, value in values.items() if alter(name, value) is None
     ]
     restart()
-    call(
-        root,
-        'KV/Put',
-        key=b'k',
-        value=b'v' * 1000,
-        lease=call(root, 'Lease/LeaseGrant', TTL=60).ID,
-    )
-    size = len(call(root, 'KV/Range', key=b'big0').kvs[0].value)
+    root.put(b'k', b'v' * 1000, lease=root.call('Lease/LeaseGrant', TTL=60).ID)
+    size = len(root.range(b'big0').kvs[0].value)
     # one reset may depend on another
     left = [
         name
@@ -123,7 +118,7 @@ def configure(text):
         file.write(text)
 
 
-server = console.Server()
+server = claviger.Server(claviger.CHEAP_LOGINS, console=True)
 del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
 server.args += ['--config-file=%s/settings' % server.dir]
 configure('')
@@ -146,7 +141,7 @@ TAP.equal(
     'a small quota or memory size is accepted for an empty store',
 )
 for i in range(20 if ROUNDS else 6):
-    call(root, 'KV/Put', key=b'big%d' % i, value=bytes(10**6))
+    root.put(b'big%d' % i, bytes(10**6))
 TAP.equal(
     [alter(*each) for each in SMALL],
     [REFUSED] * 2,
@@ -244,7 +239,7 @@ while (
     claviger.metric(server, 'claviger_store_used_bytes')
     < claviger.metric(server, 'claviger_store_data_limit_bytes') - 2**21
 ):
-    call(root, 'KV/Put', key=b'filler', value=bytes(10**6))
+    root.put(b'filler', bytes(10**6))
 TAP.equal(
     [alter(*each) for each in GREEDY],
     [REFUSED] * 2,

@@ -10,7 +10,7 @@ import claviger
 from claviger.deployment import document
 
 TAP = claviger.Tap()
-CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
+CLAVSQL = claviger.program('clavsql')
 EVIL_KEY = '/evil/\x1b]0;title\x07\u202e'
 
 
@@ -289,7 +289,7 @@ TAP.equal(
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 # ---- over TCP with TLS ----
-server = claviger.Server(tls=True)
+server = claviger.Server(scheme='https')
 ca = claviger.make_certificates(server.dir, 'app')
 port = claviger.free_port()
 path = lambda name: os.path.join(server.dir, name)

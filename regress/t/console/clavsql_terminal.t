@@ -9,7 +9,7 @@ import claviger
 from claviger.harness.terminal import Terminal
 
 TAP = claviger.Tap()
-CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
+CLAVSQL = claviger.program('clavsql')
 PROMPT = 'root@local> '
 ENDLESS = 'WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT count(*) FROM t;'
 

@@ -8,9 +8,8 @@ import pwd
 import subprocess
 
 import claviger
-from claviger import wait_until
-from claviger.client import console, rpc
-from claviger.client.watch import Stream
+from claviger import Stream, wait_until
+from claviger.client import console
 
 TAP = claviger.Tap()
 
@@ -24,13 +23,7 @@ def login(server, user, **more):
 
 def clav_ctl(server, command, *arguments):
     return subprocess.run(
-        [
-            os.path.join(claviger.BINDIR, 'clav_ctl'),
-            command,
-            '-D',
-            server.data,
-            *arguments,
-        ],
+        [claviger.program('clav_ctl'), command, '-D', server.data, *arguments],
         check=True,
         stdout=subprocess.PIPE,
         text=True,
@@ -135,7 +128,7 @@ def test_slots(server, root):
             'on a full console, a user takes one slot from the user who has the most',
         )
         TAP.like(
-            claviger.log_since(server, position),
+            server.log_since(position),
             'closing the connection of user "bob" from .*share of connections',
             'the log says whose console session is closed, and why',
         )
@@ -177,7 +170,8 @@ def test_hba_file_rules(server):
     )
     TAP.equal(
         [
-            claviger.error_of(lambda: rpc.token_of(server, user, user)) is None
+            claviger.error_of(lambda: claviger.token_of(server, user, user))
+            is None
             for user in ('root', 'alice')
         ],
         [False, True],
@@ -243,10 +237,10 @@ def test_long_names(server, root):
             "CREATE USER '%s' PASSWORD '%s' IN ROLE app, clav_console"
             % (name, name)
         )
-    other = claviger.Client(server, token=rpc.token_of(server, long, long))
+    other = claviger.Client(server, token=claviger.token_of(server, long, long))
     watch = Stream(other)
     watch.create(key=b'/app/watched')
-    claviger.error_of(lambda: rpc.put(other, b'/refused', b''))
+    claviger.error_of(lambda: other.put(b'/refused', b''))
     query = "SELECT keys FROM watches UNION ALL SELECT keys FROM denials WHERE keys LIKE '%refused%'"
     TAP.equal(
         [console.Client(server, short).ask(query), root.ask(query)],
@@ -284,8 +278,7 @@ def test_cursors(server):
     position = os.path.getsize(server.log)
     reload(server, 'rules', 'deny read key /app/2 for user alice\n')
     assert wait_until(
-        lambda: '1 rules are in effect' in claviger.log_since(server, position),
-        step=0,
+        lambda: '1 rules are in effect' in server.log_since(position), step=0
     )
     TAP.equal(
         [cursor.error('FETCH 1 FROM c')]
@@ -304,9 +297,11 @@ def test_cursors(server):
 
 
 def main():
-    server = console.Server(['--read-snapshot-max-age=600s']).start()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--read-snapshot-max-age=600s'], console=True
+    ).start()
     anonymous = console.Client(server)
-    server.set_up()
+    console.set_up(server)
     root = console.Client(server)
     root.ask(
         "CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; PUT '/app/1' 'x'; PUT '/app/2' 'x'"

@@ -13,9 +13,8 @@ import socket
 import time
 
 import claviger
-from claviger import wait_until
-from claviger.client import console, rpc
-from claviger.client.watch import Stream
+from claviger import Stream, wait_until
+from claviger.client import console
 from claviger.faults import injection
 
 TAP = claviger.Tap()
@@ -193,7 +192,7 @@ def test_ended_sessions(server):
 
 
 def check_revocation(server, root, restarts):
-    token = rpc.token_of(server, 'alice', 'alice')
+    token = claviger.token_of(server, 'alice', 'alice')
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(
         watch.create(key=b'a').created, 'a user can create a watch with a token'
@@ -295,7 +294,7 @@ def start_while_port_is_taken():
                     socket.create_server((address, 2378), family=family)
                 )
         server = claviger.Server(['--max-connections', '2']).start()
-    if 'serve the console on 127.0.0.1:2378' in claviger.log_since(server, 0):
+    if 'serve the console on 127.0.0.1:2378' in server.log_since(0):
         server.stop()
         return None
     return server
@@ -304,16 +303,16 @@ def start_while_port_is_taken():
 def test_addresses():
     server = wait_until(start_while_port_is_taken, 60)
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'could not listen on postgresql://localhost:2378',
         "the server starts and logs a message if the console's port is in use",
     )
 
     clients = [claviger.Client(server) for _ in range(3)]
     for client in clients[:2]:
-        rpc.put(client, b'a', b'x')
+        client.put(b'a', b'x')
     TAP.ok(
-        claviger.error_of(lambda: rpc.put(clients[2], b'a', b'x')),
+        claviger.error_of(lambda: clients[2].put(b'a', b'x')),
         'a client beyond max_connections is rejected',
     )
     path = os.path.join(server.data, '.s.PGSQL.2378')
@@ -357,7 +356,9 @@ def test_socket_stays():
 
 
 def too_many_rows():
-    server = console.Server(['--console-max-rows=100']).start()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--console-max-rows=100'], console=True
+    ).start()
     client = console.Client(server)
     TAP.equal(
         client.error(ENDLESS % 'x'),
@@ -374,8 +375,10 @@ def too_many_rows():
 
 too_many_rows()
 # no timer may end a query or a session that a test wants to end in another way
-server = console.Server(['--client-send-timeout=1h']).start()
-server.set_up()
+server = claviger.Server(
+    claviger.CHEAP_LOGINS + ['--client-send-timeout=1h'], console=True
+).start()
+console.set_up(server)
 set_snapshot_age(console.Client(server), LONG_AGE_MS)
 console.Client(server).ask(
     "CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r, clav_console"

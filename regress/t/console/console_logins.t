@@ -11,10 +11,9 @@ import claviger
 from claviger import wait_until
 from claviger.client import console
 from claviger.client.console import sqlstate as refusal
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
-DIRECTORY = os.path.join(claviger._tmp, 'certificates')
+DIRECTORY = claviger.path('certificates')
 AUDIT = os.path.join(DIRECTORY, 'audit')
 SECRET = 'Tr0ub4dor'
 
@@ -32,11 +31,13 @@ def login(server, *options, **more):
 
 def test_tls():
     ca = "sslrootcert='%s' " % file('ca.crt')
-    server = console.Server(
-        ['--cert-file', file('server.crt'), '--key-file', file('server.key')],
-        tls=True,
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + ['--cert-file', file('server.crt'), '--key-file', file('server.key')],
+        scheme='https',
+        console=True,
     ).start()
-    server.set_up()
+    console.set_up(server)
     TAP.equal(
         login(server, settings='sslmode=require'),
         'root',
@@ -53,8 +54,10 @@ def test_tls():
         'a loopback client may send its password without TLS',
     )
     server.stop()
-    usual = server.args[-1]
-    server.args[-1] = usual.replace('postgresql:', 'postgresqls:')
+    server.args.append(
+        '--listen-console=postgresqls://127.0.0.1:%d,unix://%s'
+        % (server.console_port, server.socket_path)
+    )
     server.start()
     TAP.equal(
         login(server, settings='sslmode=require'),
@@ -67,7 +70,7 @@ def test_tls():
     )
     server.stop()
 
-    server.args[-1] = usual
+    server.args.pop()
     server.args += ['--client-cert-auth', '--trusted-ca-file', file('ca.crt')]
     server.start()
     certificate = ca + "sslcert='%s' sslkey='%s' sslmode=verify-full" % (
@@ -253,7 +256,7 @@ def outlives_unused_tokens(server, user):
     )
     for _ in range(2):
         with contextlib.closing(claviger.Client(server)) as client:
-            call(client, 'Auth/Authenticate', name='bob', password='bob')
+            client.call('Auth/Authenticate', name='bob', password='bob')
         assert wait_until(lambda: not has_token('bob'), 120, 0.2)
     return has_token(user)
 
@@ -264,8 +267,10 @@ def test_end_of_login():
     # A session renews its token after half of the TTL.  A busy machine may
     # delay that, and then the TTL is raised.
     for ttl in 1, 15:
-        server = console.Server(['--auth-token-ttl=%d' % ttl]).start()
-        server.set_up()
+        server = claviger.Server(
+            claviger.CHEAP_LOGINS + ['--auth-token-ttl=%d' % ttl], console=True
+        ).start()
+        console.set_up(server)
         as_root(
             server,
             "CREATE USER alice PASSWORD 'alice' IN ROLE clav_console; CREATE USER bob PASSWORD 'bob'",
@@ -345,9 +350,9 @@ def test_settings(server):
     position = os.path.getsize(server.log)
     root.ask('RELOAD')
     TAP.ok(
-        wait_until(lambda: where in claviger.log_since(server, position)),
+        wait_until(lambda: where in server.log_since(position)),
         'RELOAD logs the position of a syntax error in claviger.auto.conf',
-        where + '\n' + claviger.log_since(server, position),
+        where + '\n' + server.log_since(position),
     )
     TAP.equal(
         root.value('SHOW log_level'),
@@ -366,7 +371,7 @@ def test_settings(server):
     except RuntimeError:
         pass
     TAP.ok(
-        where in claviger.log_since(server, position),
+        where in server.log_since(position),
         'a start reports the syntax error in claviger.auto.conf',
     )
 
@@ -377,8 +382,11 @@ os.chmod(file('alice.key'), 0o600)
 test_tls()
 test_unix_sockets_only()
 test_end_of_login()
-server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
-server.set_up()
+server = claviger.Server(
+    claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=%s' % AUDIT],
+    console=True,
+).start()
+console.set_up(server)
 console.Client(server).ask(
     "CREATE USER alice PASSWORD 'alice' IN ROLE clav_console"
 )

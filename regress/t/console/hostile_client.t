@@ -258,7 +258,7 @@ def test_kill_of_a_stuck_session(server):
         client.close()
 
 
-server = console.Server().start()
+server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
 test_fetch_outlives_its_cursor(server)
 test_cancelled_fetch(server)
 test_text_stays_text(server)

@@ -10,10 +10,9 @@ reads all tables that the server lists, so it also covers future ones.
 import os
 
 import claviger
+from claviger import Stream
 from claviger.auth import certs
-from claviger.client import console, rpc
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
+from claviger.client import console
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -40,7 +39,7 @@ EMPTY_TABLES = {'alarms', 'call_history', 'corruption_checks', 'prefix_limits'}
 def start():
     """A server with a module, which denies alice a part of what her role
     grants."""
-    server = console.Server()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True)
     for name, text in ('rules', 'deny read key /app/hidden for user alice\n'), (
         'hba',
         'local all password\nhost all all password\n',
@@ -55,7 +54,7 @@ def start():
         '--key-file=' + key,
         '--listen-metrics-urls=https://127.0.0.1:%d' % claviger.free_port(),
     ]
-    server.start().set_up()
+    console.set_up(server.start())
     return server
 
 
@@ -68,17 +67,12 @@ def populate(server, root):
     )
     root.ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=hidden' FORCE")
     other = claviger.Client(
-        server, token=rpc.token_of(server, 'hidden_user', 'p')
+        server, token=claviger.token_of(server, 'hidden_user', 'p')
     )
-    call(
-        other,
-        'KV/Put',
-        key=b'/hidden/key',
-        lease=call(other, 'Lease/LeaseGrant', TTL=9000).ID,
-    )
-    rpc.get(other, b'/app/hidden')
-    rpc.get(other, b'/app/open')
-    claviger.error_of(lambda: rpc.put(other, b'/app/open', b''))
+    other.put(b'/hidden/key', lease=other.call('Lease/LeaseGrant', TTL=9000).ID)
+    other.range(b'/app/hidden')
+    other.range(b'/app/open')
+    claviger.error_of(lambda: other.put(b'/app/open', b''))
     watch = Stream(other)
     watch.create(key=b'/hidden/key')
     claviger.wait_until(

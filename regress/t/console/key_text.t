@@ -6,7 +6,6 @@ import random
 
 import claviger
 from claviger.client import console
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 RANDOM = random.Random(1)
@@ -38,13 +37,13 @@ def quoted(text):
 
 def store(new):
     for key in new:
-        call(client, 'KV/Put', key=key, value=key.hex().encode())
+        client.put(key, key.hex().encode())
     return sorted(new)
 
 
 def clavsql(*arguments):
-    return claviger.run(
-        os.path.join(claviger.BINDIR, 'clavsql'),
+    return claviger.tool(
+        'clavsql',
         '-h',
         server.dir,
         '-p',
@@ -55,7 +54,7 @@ def clavsql(*arguments):
     )[1]
 
 
-server = console.Server().start()
+server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
 client = claviger.Client(server)
 person, program = (
     console.Client(server, path=server.socket_path) for _ in range(2)
@@ -156,17 +155,13 @@ with open(os.path.join(server.dir, 'permissions.sql'), 'w') as file:
 person.ask('DROP ROLE r')
 clavsql('apply', file.name)
 TAP.equal(
-    sorted(each.key for each in call(client, 'Auth/RoleGet', role='r').perm),
+    sorted(each.key for each in client.call('Auth/RoleGet', role='r').perm),
     keys,
     'clavsql apply restores the dumped permissions for the same keys',
 )
 server.stop()
 TAP.like(
-    claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_logdump'),
-        '--prefix=/billing/a',
-        server.data,
-    )[1],
+    claviger.tool('clav_logdump', '--prefix=/billing/a', server.data)[1],
     r'key="/billing/a\\x00b"',
     'clav_logdump escapes a NUL byte in a key',
 )

@@ -5,11 +5,12 @@ import os
 import signal
 
 import claviger
-from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
-server = console.Server(['--log-min-duration=0']).start()
+server = claviger.Server(
+    claviger.CHEAP_LOGINS + ['--log-min-duration=0'], console=True
+).start()
 
 
 def lines_of(pid, pattern):

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """A restored key gets its own lease back and never a later one with the same
 ID, wherever the state has been since."""
-import os
 
 import claviger
 from claviger.auth import access
-from claviger.server import cluster, releases
+from claviger.server import releases
+from claviger.server.etcd import Etcd
 
 TAP = claviger.Tap()
 REUSED = 'lease ID may have been reused'
@@ -20,9 +20,7 @@ def lose_keys(member, first_id):
             'v',
             lease=member.call('Lease/LeaseGrant', ID=lease, TTL=9000).ID,
         )
-    revision = member.call(
-        'KV/DeleteRange', key=b'/l/', range_end=b'/l0'
-    ).header.revision
+    revision = member.delete(b'/l/', range_end=b'/l0').header.revision
     member.call('Lease/LeaseRevoke', ID=first_id + 1)
     member.call('Lease/LeaseGrant', ID=first_id + 1, TTL=9000)
     return revision
@@ -34,7 +32,7 @@ def reasons(member, revision):
     ]
 
 
-members = cluster.Cluster(3, releases.ARGS, kind=access.Member).start()
+members = claviger.Cluster(3, releases.ARGS, console=True).start()
 # the other history below grants the same ID at revision 1
 members[0].put('/other', 'v')
 old = lose_keys(members[0], -2)
@@ -52,7 +50,7 @@ TAP.equal(
 )
 
 members[0].put('/l/old', 'v', lease=-2)
-since = members[0].call('KV/DeleteRange', key=b'/l/old').header.revision
+since = members[0].delete(b'/l/old').header.revision
 new = lose_keys(members[0], 3)
 
 
@@ -83,13 +81,13 @@ restored.stop()
 
 # The backup is from a history that was abandoned, and its lease ID is in use in
 # the new one.
-fresh = cluster.Cluster(1, kind=access.Member)[0].start()
+fresh = claviger.Cluster(1, console=True)[0].start()
 fresh.call('Lease/LeaseGrant', ID=-2, TTL=9000)
 while fresh.put('/other', 'v').header.revision < new:
     pass
 TAP.like(
-    claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_restore'),
+    claviger.tool(
+        'clav_restore',
         path,
         '--prefix=/l/',
         '--target-revision=%d' % (since - 1),
@@ -99,19 +97,15 @@ TAP.like(
     "skip '/l/old': " + REUSED,
     'clav_restore skips a key whose lease ID is in use in a different history',
 )
-first = cluster.Cluster(1, kind=access.Member)[0].start()
+first = claviger.Cluster(1, console=True)[0].start()
 first.put(
     '/l/first', 'v', lease=first.call('Lease/LeaseGrant', ID=7, TTL=9000).ID
 )
-etcd = cluster.Cluster(1, kind=cluster.EtcdMember)[0].start()
+etcd = claviger.Cluster(1, kind=Etcd)[0].start()
 etcd.put('/other', 'v', lease=etcd.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
 TAP.like(
-    claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_restore'),
-        first.save(None),
-        '--prefix=/l/',
-        '--endpoint',
-        etcd.url,
+    claviger.tool(
+        'clav_restore', first.save(None), '--prefix=/l/', '--endpoint', etcd.url
     )[1],
     "skip '/l/first': " + REUSED,
     'clav_restore skips a leased key if the target is etcd, which cannot detect reuse',

@@ -10,11 +10,10 @@ import time
 
 import claviger
 from claviger.auth import access
-from claviger.server import cluster
 from claviger.storage import archives
 from claviger.storage.restores import refusal, stopped
 
-TAP = archives.Tap()
+TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
 HOUR = 3600
 OFFSETS = [
@@ -28,7 +27,7 @@ REFUSED = '55000: the recorded times do not divide'
 
 def start(size, *args, **env):
     members = archives.archiving(
-        size, ['--archive-timeout=20ms', *args], kind=access.Member
+        size, ['--archive-timeout=20ms', *args], console=True
     )
     for member in members:
         member.set_clock(0)
@@ -226,7 +225,7 @@ def test_offer():
     member.put('/other', 'v')
     at = now()
     member.put('/other', 'v')
-    lost = member.call('KV/DeleteRange', key=b'/k/1').header.revision
+    lost = member.delete(b'/k/1').header.revision
     error = refusal(
         lambda: member.console().ask("RESTORE PREFIX '/k/' TO TIME '%s'" % at)
     )
@@ -242,7 +241,7 @@ def test_offer():
     )
     member.ask(
         "CREATE USER root PASSWORD '%s' IN ROLE root; CREATE USER eve PASSWORD 'eve' IN ROLE clav_console;"
-        'AUTH ENABLE PERMISSIVE' % cluster.ROOT_PASSWORD
+        'AUTH ENABLE PERMISSIVE' % claviger.ROOT_PASSWORD
     )
     error = refusal(
         lambda: member.console('eve', 'eve').ask(
@@ -254,7 +253,7 @@ def test_offer():
         r'revision \d',
         'a user who may not read the keys is offered no revision',
     )
-    member.cluster.token = member.login('root', cluster.ROOT_PASSWORD)
+    member.cluster.token = member.login('root', claviger.ROOT_PASSWORD)
     member.console().ask(
         "CREATE ROLE reader; GRANT READ ON PREFIX '/k/' TO reader; GRANT reader TO eve"
     )
@@ -431,7 +430,7 @@ def test_paused_leader():
     at = now()
     leader.set_clock(-3)
     leader.resume()
-    leader.call('KV/Range', key=b'/k/0')
+    leader.range(b'/k/0')
     write(leader)
     TAP.is_empty(
         {judge(member, (at, revision)) for member in members}

@@ -30,8 +30,8 @@ def read(*path):
 
 
 def run(name, is_extended):
-    server = console.Server().start()
-    server.set_up()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
+    console.set_up(server)
     proxy = (
         console.ExtendedProtocol(server.console_port) if is_extended else None
     )

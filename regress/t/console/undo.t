@@ -3,14 +3,13 @@
 # access checks
 """RESTORE and UNDO REVISION: random histories against a model, permissions,
 limits and protocols."""
-import os
 import random
 import struct
 
 import claviger
-from claviger.client import console, rpc, web
-from claviger.client.rpc import call, put
-from claviger.server.cluster import Cluster, EtcdMember
+from claviger import Cluster
+from claviger.client import console, web
+from claviger.server.etcd import Etcd
 from claviger.storage import archives
 from claviger.storage.restores import delete, lose, refusal, state
 
@@ -33,22 +32,15 @@ class History:
         self.random = random.Random(seed)
         self.leases = []
         self.granted = {}  # the revision at the latest grant of each lease ID
-        self.first = self.revision = put(kv, b'/n')
+        self.first = self.revision = kv.put(b'/n', b'v').header.revision
         self.versions = {}
         self.written = {}  # the keys that each revision has changed
 
     def catch_up(self):
         for self.revision in range(
-            self.revision + 1,
-            call(kv, 'KV/Range', key=b'/n').header.revision + 1,
+            self.revision + 1, kv.range(b'/n').header.revision + 1
         ):
-            found = call(
-                kv,
-                'KV/Range',
-                key=b'/m/',
-                range_end=b'/m0',
-                revision=self.revision,
-            )
+            found = kv.range(b'/m/', range_end=b'/m0', revision=self.revision)
             versions = {item.key: item.mod_revision for item in found.kvs}
             self.written[self.revision] = {
                 key
@@ -62,14 +54,13 @@ class History:
         if dice < 0.1 and self.written:
             delete(kv, choose([b'/m/', b'/m/a/']))
         elif dice < 0.2 and self.leases:
-            call(kv, 'Lease/LeaseRevoke', ID=self.leases.pop(0))
+            kv.call('Lease/LeaseRevoke', ID=self.leases.pop(0))
         elif dice < 0.3 and self.written:
             unused = [
                 lease for lease in self.granted if lease not in self.leases
             ]
             self.leases.append(
-                call(
-                    kv,
+                kv.call(
                     'Lease/LeaseGrant',
                     ID=choose(unused[-1:] * 2 + [0]),
                     TTL=9000,
@@ -77,8 +68,7 @@ class History:
             )
             self.granted[self.leases[-1]] = self.revision
         else:
-            call(
-                kv,
+            kv.call(
                 'KV/Txn',
                 success=[
                     (
@@ -199,8 +189,10 @@ def test_long_lists():
         return [row[:2] for row in listed], total[2]
 
     created = [['/long/%d/%d' % divmod(n, 10), 'create'] for n in range(11)]
-    revision = [put(kv, key.encode()) for key, _ in created][-1]
-    put(kv, b'/long/new')
+    revision = [
+        kv.put(key.encode(), b'v').header.revision for key, _ in created
+    ][-1]
+    kv.put(b'/long/new', b'v')
     delete(kv, b'/long/0/')
     deleted = [['/long/new', 'delete']]
     TAP.equal(
@@ -238,13 +230,13 @@ def test_long_lists():
 
 
 def test_targets():
-    put(kv, b'/t/k', b'good')
+    kv.put(b'/t/k', b'good')
     at = root.value("SELECT at FROM keys WHERE key = '/t/k'")
     claviger.wait_until(
-        lambda: put(kv, b'/clock')
+        lambda: kv.put(b'/clock', b'v').header.revision
         and root.value("SELECT at FROM keys WHERE key = '/clock'") != at
     )
-    bad = put(kv, b'/t/k', b'bad')
+    bad = kv.put(b'/t/k', b'bad').header.revision
     root.ask("RESTORE '/t/k' TO TIME '%s'" % at)
     TAP.equal(
         state(kv, b'/t/'),
@@ -311,7 +303,7 @@ def test_targets():
 def test_etcd_history():
     """Imported revisions have no time.  And in etcd, a deletion without an end
     may overlap a put."""
-    source = Cluster(1, kind=EtcdMember)
+    source = Cluster(1, kind=Etcd)
     source.start()
     source[0].put('k', 'old')
     source[0].call(
@@ -321,13 +313,8 @@ def test_etcd_history():
             {'request_put': {'key': b'k'}},
         ],
     )
-    imported = console.Server()
-    claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_restore'),
-        archives.save(source[0]),
-        '-D',
-        imported.data,
-    )
+    imported = claviger.Server(claviger.CHEAP_LOGINS, console=True)
+    claviger.tool('clav_restore', archives.save(source[0]), '-D', imported.data)
     source.kill9()
     session = console.Client(imported.start(), path=imported.socket_path)
     TAP.equal(
@@ -344,7 +331,7 @@ def test_etcd_history():
 
 
 def test_sizes():
-    put(kv, b'/big/' + b'k' * 40000)
+    kv.put(b'/big/' + b'k' * 40000, b'v')
     root.notices.clear()
     TAP.equal(
         root.ask('UNDO REVISION %d' % lose(kv, b'/big/', 4, b'v' * 30000))[0][
@@ -412,8 +399,8 @@ def test_sessions():
 
 def test_permissions(mode):
     alice = console.Client(server, 'alice')
-    put(kv, b'/app/rw/open')
-    put(kv, b'/app/rw/hidden')
+    kv.put(b'/app/rw/open', b'v')
+    kv.put(b'/app/rw/hidden', b'v')
     by_policy = delete(kv, b'/app/')
     by_role = lose(kv, b'/hidden/', 2)
     for text in (
@@ -447,9 +434,9 @@ def test_permissions(mode):
             'a denied RESTORE or UNDO reveals no unreadable key',
         )
 
-    put(kv, b'/team/z')
+    kv.put(b'/team/z', b'v')
     for i in range(6):
-        put(kv, b'/team/rw/%d' % i)
+        kv.put(b'/team/rw/%d' % i, b'v')
     revision = delete(kv, b'/team/')
     TAP.equal(
         len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]),
@@ -499,12 +486,14 @@ def test_audit():
 
 
 WEB_PORT = claviger.free_port()
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--max-txn-ops=4',
         '--max-request-bytes=65536',
         '--listen-web=http://127.0.0.1:%d' % WEB_PORT,
-    ]
+    ],
+    console=True,
 )
 with open(server.dir + '/rules', 'w') as file:
     file.write('deny read key /app/rw/hidden for user alice\n')
@@ -513,14 +502,14 @@ server.args += [
         server.dir
     )
 ]
-server.start().set_up()
+console.set_up(server.start())
 root = console.Client(server)
 root.ask(
     """CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; GRANT WRITE ON PREFIX '/hidden/' TO app;
             GRANT READ ON PREFIX '/team/' TO app; GRANT ALL ON PREFIX '/team/rw/' TO app;
             CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console"""
 )
-kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=claviger.token_of(server, 'root', 'root'))
 test_model()
 test_long_lists()
 test_targets()

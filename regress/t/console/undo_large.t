@@ -2,20 +2,18 @@
 # check-long: only
 """100 000 keys come back by UNDO REVISION, RESTORE and clav_restore --prefix,
 on a server with 384 MiB and a quota."""
-import os
 import re
 import signal
 import time
 
 import claviger
-from claviger.client import console, rpc
-from claviger.client.rpc import call, put
+from claviger.client import console
 from claviger.storage.restores import delete, refusal, state, stopped
 
 TAP = claviger.Tap()
 NKEYS = 100000
 QUOTA = 128 << 20
-HOLD = os.path.join(claviger._tmp, 'hold')
+HOLD = claviger.path('hold')
 
 
 def timed(name, action):
@@ -26,25 +24,24 @@ def timed(name, action):
 
 
 def count():
-    return call(
-        kv, 'KV/Range', key=b'/k/', range_end=b'/k0', count_only=True
-    ).count
+    return kv.range(b'/k/', range_end=b'/k0', count_only=True).count
 
 
 def contents():
     return [state(kv, b'/k/%d/' % folder) for folder in range(10)]
 
 
-server = console.Server(
-    ['--memory-limit=384MiB', '--quota-backend-bytes=%d' % QUOTA],
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + ['--memory-limit=384MiB', '--quota-backend-bytes=%d' % QUOTA],
     env={'CLAVIGER_INJECT': 'undo-before-txn?%s=stop' % HOLD},
+    console=True,
 ).start()
-server.set_up()
+console.set_up(server)
 root = console.Client(server)
-kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=claviger.token_of(server, 'root', 'root'))
 for first in range(0, NKEYS, 125):
-    call(
-        kv,
+    kv.call(
         'KV/Txn',
         success=[
             {
@@ -102,7 +99,7 @@ TAP.ok(contents() == want, 'a second RESTORE completes the canceled one')
 delete(kv, b'/k/')
 root.ask('COMPACT')
 tool = [
-    os.path.join(claviger.BINDIR, 'clav_restore'),
+    claviger.program('clav_restore'),
     snapshot,
     '--prefix=/k/',
     '-e',
@@ -120,8 +117,8 @@ TAP.like(
 
 # Old versions of another key leave room for the deletions, and for about half
 # of the keys.
-while call(kv, 'Maintenance/Status').dbSizeInUse < QUOTA - 200 * NKEYS:
-    put(kv, b'/ballast', bytes(1 << 20))
+while kv.call('Maintenance/Status').dbSizeInUse < QUOTA - 200 * NKEYS:
+    kv.put(b'/ballast', bytes(1 << 20))
 good = delete(kv, b'/k/') - 1
 restore = "RESTORE PREFIX '/k/' TO REVISION %d" % good
 error = refusal(lambda: root.ask(restore))
@@ -141,7 +138,7 @@ TAP.equal(
 )
 root.ask('COMPACT TO %d' % good)
 assert claviger.wait_until(
-    lambda: call(kv, 'Maintenance/Status').dbSizeInUse < QUOTA / 2
+    lambda: kv.call('Maintenance/Status').dbSizeInUse < QUOTA / 2
 )
 server.etcdctl('--user=root:root', 'alarm', 'disarm')
 TAP.equal(

@@ -7,10 +7,8 @@ import re
 import time
 
 import claviger
-from claviger.client import console, rpc, web
-from claviger.client.rpc import call, put
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
+from claviger import Cluster
+from claviger.client import console, web
 from claviger.storage.restores import delete, lose, refusal, state, stopped
 
 TAP = claviger.Tap()
@@ -52,8 +50,8 @@ def check_account(session, prefix, code, name):
 
 def test_writes():
     good = lose(kv, b'/w/', 12) - 1
-    put(kv, b'/w/05', b'bad')
-    put(kv, b'/w/05x', b'bad')
+    kv.put(b'/w/05', b'bad')
+    kv.put(b'/w/05x', b'bad')
     theirs = [b'/w/00', b'/w/04', b'/w/05', b'/w/05x', b'/w/09', b'/w/new']
     with running(
         server, "RESTORE PREFIX '/w/' TO REVISION %d" % good
@@ -63,7 +61,7 @@ def test_writes():
             'RESTORE announces the number of transactions before it has finished',
         )
         for key in theirs:
-            put(kv, key, b'theirs')
+            kv.put(key, b'theirs')
     TAP.equal(
         session.rows()[0][:4],
         ['9', '0', '0', '5'],
@@ -82,22 +80,24 @@ def test_writes():
 
 
 def test_lease():
-    lease = call(kv, 'Lease/LeaseGrant', TTL=9000).ID
-    put(kv, b'/l/04x', lease=lease)
+    lease = kv.call('Lease/LeaseGrant', TTL=9000).ID
+    kv.put(b'/l/04x', b'v', lease=lease)
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/l/', 8)) as session:
-        call(kv, 'Lease/LeaseRevoke', ID=lease)
+        kv.call('Lease/LeaseRevoke', ID=lease)
     TAP.equal(
         (session.rows()[0][:4], session.notices[-1]),
         (['8', '0', '0', '1'], "01000: skipped '/l/04x': lease is gone"),
         'UNDO skips a key whose lease is revoked between the check and the write',
     )
 
-    put(
-        kv, b'/r/04x', lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID
+    kv.put(
+        b'/r/04x',
+        b'v',
+        lease=kv.call('Lease/LeaseGrant', ID=lease, TTL=9000).ID,
     )
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/r/', 8)) as session:
-        call(kv, 'Lease/LeaseRevoke', ID=lease)
-        call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000)
+        kv.call('Lease/LeaseRevoke', ID=lease)
+        kv.call('Lease/LeaseGrant', ID=lease, TTL=9000)
     TAP.equal(
         (session.rows()[0][:4], session.notices[-1]),
         (
@@ -131,7 +131,7 @@ def test_timeout():
         session = console.Client(server)
         session.ask('SET statement_timeout = %d' % (seconds * 1000))
         session.send(restore)
-        if claviger.wait_until(lambda: injection.is_stopped(session.pid), 20):
+        if claviger.wait_until(lambda: claviger.is_stopped(session.pid), 20):
             break
         delete(kv, b'/t/')
     with stopped(session.pid):
@@ -142,7 +142,7 @@ def test_timeout():
         '57014',
         'a RESTORE that times out reports the keys it has created',
     )
-    put(kv, b'/t/39', b'theirs')
+    kv.put(b'/t/39', b'theirs')
     session.ask('RESET statement_timeout')
     session.ask(restore + re.search(r' IF REVISION \d+', error.hint)[0])
     TAP.equal(
@@ -154,10 +154,9 @@ def test_timeout():
 
 def test_quota():
     undo = 'UNDO REVISION %d' % lose(kv, b'/q/', 12)
-    member = call(kv, 'Maintenance/Status').header.member_id
+    member = kv.call('Maintenance/Status').header.member_id
     with running(server, undo) as session:
-        call(
-            kv,
+        kv.call(
             'Maintenance/Alarm',
             action='ACTIVATE',
             memberID=member,
@@ -169,8 +168,7 @@ def test_quota():
         '53100',
         'an UNDO that a NOSPACE alarm interrupts reports the keys it has created',
     )
-    call(
-        kv,
+    kv.call(
         'Maintenance/Alarm',
         action='DEACTIVATE',
         memberID=member,
@@ -187,7 +185,7 @@ def test_failure_and_timeout():
     """The timeout is raised if it comes before the second batch."""
     page = web.Client(WEB_PORT)
     page.login('root')
-    member = call(kv, 'Maintenance/Status').header.member_id
+    member = kv.call('Maintenance/Status').header.member_id
     held = lambda: [p.pid for p in claviger.processes(server) if p.is_stopped]
     for seconds in 0.3, 3, 30:
         text = 'SET statement_timeout = %d; UNDO REVISION %d' % (
@@ -199,8 +197,7 @@ def test_failure_and_timeout():
         if held():
             break
     with stopped(held()[0]):
-        call(
-            kv,
+        kv.call(
             'Maintenance/Alarm',
             action='ACTIVATE',
             memberID=member,
@@ -212,8 +209,7 @@ def test_failure_and_timeout():
         'space exceeded',
         'a timeout does not hide the failure of a batch',
     )
-    call(
-        kv,
+    kv.call(
         'Maintenance/Alarm',
         action='DEACTIVATE',
         memberID=member,
@@ -269,7 +265,7 @@ def test_cluster():
         undo = 'UNDO REVISION %d' % lose(other, b'/k/', 16)
         session = console.Client(follower, statement_timeout='%ds' % seconds)
         session.send(undo)
-        if claviger.wait_until(lambda: injection.is_stopped(session.pid), 20):
+        if claviger.wait_until(lambda: claviger.is_stopped(session.pid), 20):
             break
     with stopped(session.pid):
         members.isolate(follower)
@@ -292,7 +288,7 @@ def test_cluster():
     members.heal()
     members.leader()
     members.wait_applied()
-    put(other, b'/k/15', b'theirs')
+    other.put(b'/k/15', b'theirs')
     session.ask('SET statement_timeout = 0')
     claviger.wait_until(lambda: session.error(undo) is None, 60)
     TAP.equal(
@@ -304,12 +300,16 @@ def test_cluster():
 
 
 WEB_PORT = claviger.free_port()
-server = console.Server(
-    ARGS + ['--listen-web=http://127.0.0.1:%d' % WEB_PORT], env=ENV
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + ARGS
+    + ['--listen-web=http://127.0.0.1:%d' % WEB_PORT],
+    env=ENV,
+    console=True,
 ).start()
-server.set_up()
+console.set_up(server)
 root = console.Client(server)
-kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=claviger.token_of(server, 'root', 'root'))
 for test in (
     test_writes,
     test_lease,

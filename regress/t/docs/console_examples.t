@@ -9,9 +9,8 @@ import os
 import re
 
 import claviger
-from claviger import wait_until
-from claviger.client import console, rpc
-from claviger.client.watch import Stream
+from claviger import Stream, wait_until
+from claviger.client import console
 from claviger.deployment import document
 
 TAP = claviger.Tap()
@@ -26,7 +25,7 @@ DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
 
 def prepare(server):
     """Two users at work; one of them is refused something."""
-    server.set_up()
+    console.set_up(server)
     server.psql(
         """
         CREATE ROLE reader, accounting;
@@ -37,16 +36,16 @@ def prepare(server):
         CREATE USER billing PASSWORD 'billing' IN ROLE root"""
     )
     billing = claviger.Client(
-        server, token=rpc.token_of(server, 'billing', 'billing')
+        server, token=claviger.token_of(server, 'billing', 'billing')
     )
-    rpc.put(billing, b'/billing/rates', b'1.5')
-    rpc.get(billing, b'/billing/', range_end=b'/billing0')
+    billing.put(b'/billing/rates', b'1.5')
+    billing.range(b'/billing/', range_end=b'/billing0')
     watch = Stream(billing)
     watch.create(key=b'/config/billing')
     alice = claviger.Client(
-        server, token=rpc.token_of(server, 'alice', 'alice')
+        server, token=claviger.token_of(server, 'alice', 'alice')
     )
-    claviger.error_of(lambda: rpc.put(alice, b'/billing/rates', b'0'))
+    claviger.error_of(lambda: alice.put(b'/billing/rates', b'0'))
     # the logins had connections of their own
     root = console.Client(server, path=server.socket_path)
     wait_until(lambda: root.value('SELECT count(*) FROM sessions') == '3')
@@ -63,7 +62,7 @@ def transcripts(server, statements):
 
 
 def check_page(name):
-    server = console.Server().start()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
     clients = prepare(server)
     page = document.read(name)
     prompts = [

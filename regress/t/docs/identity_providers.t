@@ -19,12 +19,10 @@ import sys
 import grpc
 
 import claviger
+from claviger import path, pb, write
 from claviger.auth import providers, realproviders
 from claviger.auth.providers import AUDIENCE, PASSWORD, Issuer
-from claviger.client import watch
-from claviger.client.rpc import auth, grant, pb, put
 from claviger.deployment import document
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 IS_REAL = bool(os.environ.get('REAL_PROVIDERS'))
@@ -41,7 +39,8 @@ for variable in [
 CHAPTER = 'identity-providers.md'
 SHELL = document.Shell()
 SERVER = claviger.Server(
-    [*claviger.CHEAP_LOGINS, '--listen-web=https://127.0.0.1:2377'], tls=True
+    [*claviger.CHEAP_LOGINS, '--listen-web=https://127.0.0.1:2377'],
+    scheme='https',
 )
 CA = SERVER.data + '/tls/ca.crt'
 THREADS = concurrent.futures.ThreadPoolExecutor(32)
@@ -76,8 +75,8 @@ class StoredPassword(providers.Source):
     password = PASSWORD
 
     def log_in(self, client):
-        return auth(
-            client, 'Authenticate', name='grafana', password=self.password
+        return client.call(
+            'Auth/Authenticate', name='grafana', password=self.password
         ).token
 
     def rotate(self):
@@ -101,8 +100,8 @@ class Client:
         self.session = self.connection.with_token(
             self.source.log_in(self.connection)
         )
-        self.lease = grant(self.session)
-        self.watch = watch.Stream(self.session)
+        self.lease = self.session.grant_lease()
+        self.watch = claviger.Stream(self.session)
         assert not self.watch.create(key=self.key).canceled
         self.keepalives = queue.Queue()
         self.renewals = self.session.channel.stream_stream(
@@ -119,7 +118,9 @@ class Client:
     def work(self):
         """Write, receive the event, and renew the lease, all with the first
         credential."""
-        revision = put(self.session, self.key, lease=self.lease)
+        revision = self.session.put(
+            self.key, b'v', lease=self.lease
+        ).header.revision
         assert not self.watch.is_over.is_set(), self.watch.error
         assert [event.kv.mod_revision for event in self.watch.get().events] == [
             revision
@@ -137,11 +138,10 @@ class Client:
             with contextlib.closing(
                 claviger.Client(SERVER, CA, *self.source.certificate)
             ) as client:
-                put(client, self.key + b'-login')
+                client.put(self.key + b'-login', b'v')
         else:
-            put(
-                self.connection.with_token(self.source.log_in(self.connection)),
-                self.key + b'-login',
+            self.connection.with_token(self.source.log_in(self.connection)).put(
+                self.key + b'-login', b'v'
             )
 
 
@@ -249,7 +249,7 @@ def check_boundaries():
     """No source gets more than its recipe says."""
 
     def refusal(client):
-        return claviger.text_of(lambda: put(client, b'/prod/shop/a'))
+        return claviger.text_of(lambda: client.put(b'/prod/shop/a', b'v'))
 
     denied = 'etcdserver: permission denied'
     TAP.equal(
@@ -261,7 +261,9 @@ def check_boundaries():
         [
             name
             for name, client in CLIENTS.items()
-            if claviger.text_of(lambda: put(client.session, b'/staging/shop/a'))
+            if claviger.text_of(
+                lambda: client.session.put(b'/staging/shop/a', b'v')
+            )
             != denied
         ],
         ['root', 'staging'],
@@ -293,7 +295,7 @@ def check_boundaries():
 def check_commands():
     """Run the commands that send a token."""
     write(SHELL.path('token'), SOURCES['prod'].token() + '\n')
-    put(CLIENTS['root'].session, b'/prod/shop/a', b'blue')
+    CLIENTS['root'].session.put(b'/prod/shop/a', b'blue')
     TAP.like(
         SHELL.run(
             f'export ETCDCTL_ENDPOINTS={SERVER.url} ETCDCTL_CACERT={CA} CURL_CA_BUNDLE={CA}\n'
@@ -428,7 +430,9 @@ for name in ADDED:
                 (
                     client.renew,
                     client.log_in,
-                    lambda: put(client.session, client.key),
+                    lambda: client.session.put(
+                        client.key, b'v'
+                    ).header.revision,
                 ),
             )
         ),

@@ -11,7 +11,7 @@ import yaml
 
 import claviger
 from claviger.deployment import document
-from claviger.deployment.migration import Session, login, save
+from claviger.deployment.migration import connect, login, save
 
 TAP = claviger.Tap()
 SHELL = document.Shell()
@@ -45,7 +45,7 @@ def patched(container):
 
 
 def test_patch():
-    server = claviger.Server(tls=True)
+    server = claviger.Server(scheme='https')
     probes = 'http://127.0.0.1:%d' % claviger.free_port()
     claviger.make_certificates(SHELL.dir, 'peer', 'client')
     flags = FLAGS.format(
@@ -138,15 +138,15 @@ def test_audit():
         the creation of this role."""
         start = len(events())
         root = login(server, 'root', 'pw')
-        root(
+        root.call(
             'KV/Compact',
-            revision=root('KV/Put', key=b'/registry/a').header.revision,
+            revision=root.call('KV/Put', key=b'/registry/a').header.revision,
         )
         assert claviger.error_of(
-            lambda: Session(server)('KV/Put', key=b'/registry/a')
+            lambda: connect(server).call('KV/Put', key=b'/registry/a')
         )
         save(server, 'root:pw')
-        root('Auth/RoleAdd', name=name)
+        root.call('Auth/RoleAdd', name=name)
         want = {'Auth/Authenticate', 'Maintenance/Snapshot', 'Auth/RoleAdd'}
         claviger.wait_until(
             lambda: want <= {event['rpc'] for event in events()[start:]}, 60

@@ -7,20 +7,17 @@ import subprocess
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client import rpc
+from claviger import error_of, pb
 from claviger.faults import injection
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
 NO_SPACE = (
     grpc.StatusCode.RESOURCE_EXHAUSTED,
     'etcdserver: mvcc: database space exceeded',
 )
 CORRUPT = (grpc.StatusCode.DATA_LOSS, 'etcdserver: corrupt cluster')
 QUOTA = 1024 * 1024
-A = E.AlarmRequest
+A = pb.AlarmRequest
 
 
 class World:
@@ -37,44 +34,26 @@ class World:
         self.client = claviger.Client(self.server)
 
     def put(self, key, size=1):
-        return self.client.call(
-            KV + 'Put', E.PutRequest(key=key, value=b'v' * size), E.PutResponse
-        )
+        return self.client.put(key, b'v' * size)
 
     def delete(self, key, end=b''):
-        return self.client.call(
-            KV + 'DeleteRange',
-            E.DeleteRangeRequest(key=key, range_end=end),
-            E.DeleteRangeResponse,
-        )
+        return self.client.delete(key, range_end=end)
 
     def txn(self, *ops, failure=()):
-        return self.client.call(
-            KV + 'Txn',
-            E.TxnRequest(success=ops, failure=failure),
-            E.TxnResponse,
-        )
+        return self.client.call('KV/Txn', success=ops, failure=failure)
 
     def status(self):
-        return self.client.call(
-            MA + 'Status', E.StatusRequest(), E.StatusResponse
-        )
+        return self.client.call('Maintenance/Status')
 
-    def alarm(self, action=A.GET, alarm=E.NONE, member=0):
+    def alarm(self, action=A.GET, alarm=pb.NONE, member=0):
         answer = self.client.call(
-            MA + 'Alarm',
-            A(action=action, alarm=alarm, memberID=member),
-            E.AlarmResponse,
+            'Maintenance/Alarm', A(action=action, alarm=alarm, memberID=member)
         )
         return [(a.memberID, a.alarm) for a in answer.alarms]
 
     def compact_all(self):
         revision = self.status().header.revision
-        self.client.call(
-            KV + 'Compact',
-            E.CompactionRequest(revision=revision, physical=True),
-            E.CompactionResponse,
-        )
+        self.client.call('KV/Compact', revision=revision, physical=True)
 
     def etcdctl(self, *args):
         done = subprocess.run(
@@ -99,21 +78,21 @@ def fill(world):
 
 def test_reached_and_cleared(world):
     member = world.status().header.member_id
-    put = E.RequestOp(request_put=E.PutRequest(key=b'k', value=b'v'))
-    delete = E.RequestOp(
-        request_delete_range=E.DeleteRangeRequest(key=b'fill1')
+    put = pb.RequestOp(request_put=pb.PutRequest(key=b'k', value=b'v'))
+    delete = pb.RequestOp(
+        request_delete_range=pb.DeleteRangeRequest(key=b'fill1')
     )
-    read = E.RequestOp(request_range=E.RangeRequest(key=b'fill0'))
+    read = pb.RequestOp(request_range=pb.RangeRequest(key=b'fill0'))
 
     TAP.equal(world.alarm(), [], 'a new server has no alarms')
     TAP.equal(fill(world), NO_SPACE, 'a put beyond the quota is refused')
     TAP.equal(
         world.alarm(),
-        [(member, E.NOSPACE)],
+        [(member, pb.NOSPACE)],
         'exceeding the quota raises the NOSPACE alarm',
     )
     TAP.equal(
-        world.alarm(alarm=E.CORRUPT),
+        world.alarm(alarm=pb.CORRUPT),
         [],
         'a request for CORRUPT alarms does not list the NOSPACE alarm',
     )
@@ -157,11 +136,7 @@ def test_reached_and_cleared(world):
         NO_SPACE,
         'a transaction with a put in the branch not taken is refused during the alarm',
     )
-    lease = lambda: world.client.call(
-        'etcdserverpb.Lease/LeaseGrant',
-        E.LeaseGrantRequest(TTL=60),
-        E.LeaseGrantResponse,
-    )
+    lease = lambda: world.client.call('Lease/LeaseGrant', TTL=60)
     TAP.equal(
         error_of(lease),
         NO_SPACE,
@@ -179,7 +154,7 @@ def test_reached_and_cleared(world):
 
     world.restart()
     TAP.equal(
-        world.alarm(), [(member, E.NOSPACE)], 'the alarm survives kill -9'
+        world.alarm(), [(member, pb.NOSPACE)], 'the alarm survives kill -9'
     )
     TAP.equal(
         error_of(lambda: world.put(b'tiny')),
@@ -188,17 +163,17 @@ def test_reached_and_cleared(world):
     )
 
     TAP.equal(
-        world.alarm(A.DEACTIVATE, E.NOSPACE, member + 1),
+        world.alarm(A.DEACTIVATE, pb.NOSPACE, member + 1),
         [],
         "deactivating another member's alarm clears nothing",
     )
     TAP.equal(
-        world.alarm(A.DEACTIVATE, E.NOSPACE, member),
-        [(member, E.NOSPACE)],
+        world.alarm(A.DEACTIVATE, pb.NOSPACE, member),
+        [(member, pb.NOSPACE)],
         'deactivating the NOSPACE alarm returns the cleared alarm',
     )
     TAP.equal(
-        world.alarm(A.DEACTIVATE, E.NOSPACE, member),
+        world.alarm(A.DEACTIVATE, pb.NOSPACE, member),
         [],
         'deactivating the NOSPACE alarm a second time clears nothing',
     )
@@ -250,13 +225,13 @@ def test_reached_and_cleared(world):
 
 def test_corrupt(world):
     TAP.equal(
-        world.alarm(A.ACTIVATE, E.CORRUPT, 7),
-        [(7, E.CORRUPT)],
+        world.alarm(A.ACTIVATE, pb.CORRUPT, 7),
+        [(7, pb.CORRUPT)],
         'the CORRUPT alarm can be activated manually',
     )
     TAP.equal(
-        world.alarm(A.ACTIVATE, E.CORRUPT, 7),
-        [(7, E.CORRUPT)],
+        world.alarm(A.ACTIVATE, pb.CORRUPT, 7),
+        [(7, pb.CORRUPT)],
         'activating the CORRUPT alarm again returns the same response',
     )
     TAP.equal(
@@ -286,7 +261,7 @@ def test_corrupt(world):
         'the CORRUPT alarm still blocks puts after a crash',
     )
     TAP.equal(
-        world.alarm(A.ACTIVATE, E.NONE),
+        world.alarm(A.ACTIVATE, pb.NONE),
         [],
         'activating the alarm type NONE raises no alarm',
     )
@@ -296,8 +271,8 @@ def test_corrupt(world):
         'activating an unknown alarm type raises no alarm',
     )
     TAP.equal(
-        world.alarm(A.DEACTIVATE, E.CORRUPT, 7),
-        [(7, E.CORRUPT)],
+        world.alarm(A.DEACTIVATE, pb.CORRUPT, 7),
+        [(7, pb.CORRUPT)],
         'the CORRUPT alarm can be deactivated',
     )
     TAP.equal(
@@ -314,7 +289,7 @@ def test_refused_raises_none():
     large = lambda: world.put(b'z', QUOTA + QUOTA // 20 + 1000)
     answers = [error_of(large)]
     for name in ('alice', 'root'):
-        world.client.token = rpc.token_of(world.server, name, name)
+        world.client.token = claviger.token_of(world.server, name, name)
         answers += [error_of(large), len(world.alarm())]
     TAP.equal(
         answers,

@@ -11,12 +11,9 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.faults import injection
+from claviger import error_of, pb
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
 COMPACTED = (
     grpc.StatusCode.OUT_OF_RANGE,
     'etcdserver: mvcc: required revision has been compacted',
@@ -29,14 +26,10 @@ class World:
         self.client = claviger.Client(self.server)
 
     def put(self, key=b'k', value=b'v'):
-        return self.client.call(
-            KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse
-        ).header.revision
+        return self.client.put(key, value).header.revision
 
     def compacted(self):
-        return self.client.call(
-            MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse
-        ).compact_revision
+        return self.client.call('Maintenance/HashKV').compact_revision
 
     def wait_compacted(self, revision, seconds):
         end = time.time() + seconds * claviger.SLOW
@@ -53,7 +46,7 @@ def test_revision():
     # the point ignores the error, and only reports that the process has woken
     # up
     wakeup = ('auxiliary-loop', 'error:1')
-    points = injection.Points([wakeup])
+    points = claviger.Points([wakeup])
     world = World(
         '--auto-compaction-mode=revision',
         '--auto-compaction-retention=10',
@@ -80,13 +73,7 @@ def test_revision():
         'auto compaction goes no further while there are no writes',
     )
     TAP.equal(
-        error_of(
-            lambda: world.client.call(
-                KV + 'Range',
-                E.RangeRequest(key=b'k', revision=last - 11),
-                E.RangeResponse,
-            )
-        ),
+        error_of(lambda: world.client.range(b'k', revision=last - 11)),
         COMPACTED,
         'a read below the auto-compacted revision fails',
     )
@@ -123,7 +110,7 @@ def test_revision():
 def test_killed():
     """Dead before it has asked, and after: the next one compacts as far."""
     names = ['compactor-before-compact', 'compactor-proposed']
-    points = injection.Points([(name, 'kill') for name in names])
+    points = claviger.Points([(name, 'kill') for name in names])
     world = World(
         '--auto-compaction-mode=revision',
         '--auto-compaction-retention=10',
@@ -136,7 +123,7 @@ def test_killed():
         for _ in range(30):
             last = world.put()
         TAP.ok(
-            injection.wait_for(lambda: not os.path.exists(armed)),
+            claviger.wait_until(lambda: not os.path.exists(armed)),
             'the compactor is killed at the injection point %s' % name,
         )
         TAP.equal(
@@ -146,7 +133,7 @@ def test_killed():
         )
         # what the first had asked for may have been compacted without another
         TAP.ok(
-            injection.wait_for(
+            claviger.wait_until(
                 lambda: claviger.auxiliary(world.server, 'compactor')
                 not in (None, killed)
             ),
@@ -204,15 +191,9 @@ def test_off():
     )
 
     # what physical waits for
-    status = lambda: world.client.call(
-        MA + 'Status', E.StatusRequest(), E.StatusResponse
-    )
+    status = lambda: world.client.call('Maintenance/Status')
     before = status().dbSizeInUse
-    world.client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=last, physical=True),
-        E.CompactionResponse,
-    )
+    world.client.call('KV/Compact', revision=last, physical=True)
     after = status().dbSizeInUse
     TAP.ok(
         before > values * 1000 and after < 100000,
@@ -248,27 +229,18 @@ def test_stop():
     world = World(env={'CLAVIGER_INJECT': 'persist-before-batch=sleep:2000'})
     for n in range(400):
         world.client.call(
-            KV + 'Txn',
-            E.TxnRequest(
-                success=[
-                    E.RequestOp(
-                        request_put=E.PutRequest(
-                            key=b'k%d' % i, value=b'%d' % n
-                        )
-                    )
-                    for i in range(128)
-                ]
-            ),
-            E.TxnResponse,
+            'KV/Txn',
+            success=[
+                pb.RequestOp(
+                    request_put=pb.PutRequest(key=b'k%d' % i, value=b'%d' % n)
+                )
+                for i in range(128)
+            ],
         )
     for _ in range(10):
         world.put(b'k0', bytes(1 << 20))
     last = world.put(b'k0', b'399')
-    world.client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=last, physical=True),
-        E.CompactionResponse,
-    )
+    world.client.call('KV/Compact', revision=last, physical=True)
     world.client.close()
     TAP.equal(
         world.server.stop(seconds=60),
@@ -287,11 +259,7 @@ def test_stop():
         position = os.path.getsize(world.server.log)
         world.server.start()
         world.client = claviger.Client(world.server)
-        answer = world.client.call(
-            KV + 'Range',
-            E.RangeRequest(key=b'k', range_end=b'l'),
-            E.RangeResponse,
-        )
+        answer = world.client.range(b'k', range_end=b'l')
         TAP.equal(
             (
                 answer.header.revision,
@@ -302,22 +270,18 @@ def test_stop():
             (last, {b'399'}, 128, last),
             'after %s, all keys and the compacted revision are intact' % turn,
         )
-        status = lambda: world.client.call(
-            MA + 'Status', E.StatusRequest(), E.StatusResponse
-        )
+        status = lambda: world.client.call('Maintenance/Status')
         TAP.ok(
             claviger.wait_until(lambda: status().dbSizeInUse < 40000),
             'the compacted versions are removed after a restart',
             status().dbSizeInUse,
         )
         # so that the tables have it too
-        world.client.call(
-            MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse
-        )
+        world.client.call('Maintenance/Defragment')
         world.stop()
     loaded = re.findall(
         r'tables loaded in \d+ ms: (\d+) key versions',
-        claviger.log_since(world.server, position),
+        world.server.log_since(position),
     )
     TAP.equal(
         loaded,

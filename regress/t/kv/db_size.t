@@ -4,8 +4,7 @@ make the quota look fuller than it is."""
 import random
 
 import claviger
-from claviger.auth import access
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
@@ -29,7 +28,7 @@ def start(*args):
     """Only a compaction or a defragmentation causes a checkpoint."""
     cluster = Cluster(
         1,
-        kind=access.Member,
+        console=True,
         args=['--checkpoint-interval=3600000', '--max-txn-ops=1000', *args],
     )
     cluster.start()
@@ -118,7 +117,7 @@ def test_gap():
             check_defragmentation(
                 member, '%s values, %s deleted' % (name, pattern)
             )
-            member.call('KV/DeleteRange', key=b'k', range_end=b'l')
+            member.delete(b'k', range_end=b'l')
             remove(member, [])
             member.call('Maintenance/Defragment')
 

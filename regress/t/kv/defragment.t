@@ -8,13 +8,11 @@ import subprocess
 import threading
 
 import claviger
-from claviger import wait_until
-from claviger.faults import injection
+from claviger import pb, wait_until
 from claviger.storage import volumes
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
+MA = 'etcdserverpb.Maintenance/'
 MB = 1024 * 1024
 # where one may have to wait for it, and for how long
 POINT, HOLD, FOR_EVER = 'persist-vacuum-step', 'hold', 'sleep:600000'
@@ -32,45 +30,26 @@ def shared_bytes(server):
 
 
 def main():
-    points = injection.Points([(POINT, HOLD), (POINT, FOR_EVER)])
+    points = claviger.Points([(POINT, HOLD), (POINT, FOR_EVER)])
     server = claviger.Server(env=points.env()).start()
     client = claviger.Client(server)
-    put = lambda key, value=b'': client.call(
-        KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse
-    )
-    defragment = lambda c: c.call(
-        MA + 'Defragment',
-        E.DefragmentRequest(),
-        E.DefragmentResponse,
-        timeout=60,
-    )
+    put = lambda key, value=b'': client.put(key, value)
+    defragment = lambda c: c.call('Maintenance/Defragment', timeout=60)
 
     def leave_dead_version():
         """Give Defragment something to do, but too little for the compaction to
         move any key."""
         put(b'small00000')
-        client.call(
-            KV + 'Compact',
-            E.CompactionRequest(revision=put(b'small00000').header.revision),
-            E.CompactionResponse,
-        )
+        client.call('KV/Compact', revision=put(b'small00000').header.revision)
 
     defragment(client)
     TAP.ok(True, 'Defragment succeeds on an empty store')
 
     for i in range(1500):
         last = put(b'key%05d' % i, b'x' * 100 * 1024).header.revision
-    client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'key00000', range_end=b'key01490'),
-        E.DeleteRangeResponse,
-    )
-    client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=last + 1, physical=True),
-        E.CompactionResponse,
-    )
-    want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
+    client.delete(b'key00000', range_end=b'key01490')
+    client.call('KV/Compact', revision=last + 1, physical=True)
+    want = client.call('Maintenance/HashKV').hash
     held = shared_bytes(server)
     defragment(client)
     tables, memory = volumes.run_bytes(server), shared_bytes(server)
@@ -91,7 +70,7 @@ def main():
         told,
     )
     TAP.equal(
-        client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash,
+        client.call('Maintenance/HashKV').hash,
         want,
         'Defragment does not change the result of HashKV',
     )
@@ -99,18 +78,15 @@ def main():
     # others go on meanwhile, and several at once are one
     for i in range(20000 // 128):
         client.call(
-            KV + 'Txn',
-            E.TxnRequest(
-                success=[
-                    E.RequestOp(
-                        request_put=E.PutRequest(
-                            key=b'small%05d' % (i * 128 + j), value=b'y' * 200
-                        )
+            'KV/Txn',
+            success=[
+                pb.RequestOp(
+                    request_put=pb.PutRequest(
+                        key=b'small%05d' % (i * 128 + j), value=b'y' * 200
                     )
-                    for j in range(128)
-                ]
-            ),
-            E.TxnResponse,
+                )
+                for j in range(128)
+            ],
         )
     leave_dead_version()
     others = [claviger.Client(server) for _ in range(4)]
@@ -118,11 +94,7 @@ def main():
     TAP.ok(
         all(
             wait_until(
-                lambda: claviger.error_of(
-                    lambda: c.call(
-                        MA + 'Status', E.StatusRequest(), E.StatusResponse
-                    )
-                )
+                lambda: claviger.error_of(lambda: c.call('Maintenance/Status'))
                 is None
             )
             for c in others
@@ -134,9 +106,7 @@ def main():
     for t in threads:
         t.start()
     TAP.ok(
-        wait_until(
-            lambda: POINT + ' fires' in claviger.log_since(server, position)
-        ),
+        wait_until(lambda: POINT + ' fires' in server.log_since(position)),
         'a defragmentation starts when four clients request it at once',
     )
     errors = {claviger.error_of(lambda: put(b'meanwhile')) for _ in range(20)}
@@ -164,16 +134,16 @@ def main():
     )
 
     leave_dead_version()
-    want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
+    want = client.call('Maintenance/HashKV').hash
     armed = points.arm(POINT, FOR_EVER)
     asked = (
         claviger.Client(server)
         .channel.unary_unary(
             '/' + MA + 'Defragment',
             request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=E.DefragmentResponse.FromString,
+            response_deserializer=pb.DefragmentResponse.FromString,
         )
-        .future(E.DefragmentRequest())
+        .future(pb.DefragmentRequest())
     )
     TAP.ok(
         wait_until(lambda: not os.path.exists(armed), 30),
@@ -183,7 +153,7 @@ def main():
     server.start()
     client = claviger.Client(server)
     TAP.equal(
-        client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash,
+        client.call('Maintenance/HashKV').hash,
         want,
         'kill -9 during a defragmentation does not change the result of HashKV',
     )

@@ -6,15 +6,14 @@ import subprocess
 
 import claviger
 from claviger import wait_until
-from claviger.client.rpc import call
 from claviger.client.rpc import contenders as get
-from claviger.client.rpc import grant, leader_of
+from claviger.client.rpc import leader_of
 
 TAP = claviger.Tap()
 
 
 def lease_exists(c, lease):
-    return lease in [each.ID for each in call(c, 'Lease/LeaseLeases').leases]
+    return lease in [each.ID for each in c.call('Lease/LeaseLeases').leases]
 
 
 def test_etcdctl(server, c):
@@ -40,7 +39,7 @@ def test_etcdctl(server, c):
     )
     first_lease = get(c, b'x/')[0].lease
     # without keepalives, their leases would expire before this one
-    later = grant(c, 6)
+    later = c.grant_lease(6)
     assert wait_until(lambda: not lease_exists(c, later), 60, 0.1)
     TAP.equal(
         len(get(c, b'x/')),

@@ -7,15 +7,10 @@ import subprocess
 import grpc
 
 import claviger
-from claviger import error_of
+from claviger import error_of, pb
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-KV, MA, AU = (
-    'etcdserverpb.KV/',
-    'etcdserverpb.Maintenance/',
-    'etcdserverpb.Auth/',
-)
+MA = 'etcdserverpb.Maintenance/'
 COMPACTED = (
     grpc.StatusCode.OUT_OF_RANGE,
     'etcdserver: mvcc: required revision has been compacted',
@@ -40,36 +35,21 @@ class World:
         self.client = claviger.Client(self.server)
 
     def put(self, key, value=b''):
-        return self.client.call(
-            KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse
-        ).header.revision
+        return self.client.put(key, value).header.revision
 
     def delete(self, key):
-        self.client.call(
-            KV + 'DeleteRange',
-            E.DeleteRangeRequest(key=key),
-            E.DeleteRangeResponse,
-        )
+        self.client.delete(key)
 
     def compact(self, revision, physical=False):
-        self.client.call(
-            KV + 'Compact',
-            E.CompactionRequest(revision=revision, physical=physical),
-            E.CompactionResponse,
-        )
+        self.client.call('KV/Compact', revision=revision, physical=physical)
 
     def hash_kv(self, revision=0):
         return self.client.call(
-            MA + 'HashKV',
-            E.HashKVRequest(revision=revision),
-            E.HashKVResponse,
-            timeout=60,
+            'Maintenance/HashKV', revision=revision, timeout=60
         )
 
     def hash(self):
-        return self.client.call(
-            MA + 'Hash', E.HashRequest(), E.HashResponse, timeout=60
-        ).hash
+        return self.client.call('Maintenance/Hash', timeout=60).hash
 
 
 def test_equal_states(world):
@@ -79,9 +59,7 @@ def test_equal_states(world):
         -1,
         'HashKV reports compact_revision -1 before any compaction',
     )
-    status = world.client.call(
-        MA + 'Status', E.StatusRequest(), E.StatusResponse
-    )
+    status = world.client.call('Maintenance/Status')
     TAP.ok(
         empty.hash
         and world.hash()
@@ -204,9 +182,7 @@ def test_equal_states(world):
     )
 
     whole, keys = world.hash(), world.hash_kv().hash
-    world.client.call(
-        AU + 'RoleAdd', E.AuthRoleAddRequest(name='r'), E.AuthRoleAddResponse
-    )
+    world.client.call('Auth/RoleAdd', name='r')
     TAP.ok(world.hash() != whole, 'adding a role changes the result of Hash')
     TAP.equal(
         world.hash_kv().hash,
@@ -217,15 +193,13 @@ def test_equal_states(world):
 
 def fill(world):
     ops = lambda i: [
-        E.RequestOp(
-            request_put=E.PutRequest(key=b'fill%06d' % j, value=b'v' * 500)
+        pb.RequestOp(
+            request_put=pb.PutRequest(key=b'fill%06d' % j, value=b'v' * 500)
         )
         for j in range(i, i + 100)
     ]
     for i in range(0, N, 100):
-        world.client.call(
-            KV + 'Txn', E.TxnRequest(success=ops(i)), E.TxnResponse
-        )
+        world.client.call('KV/Txn', success=ops(i))
 
 
 def test_others_go_on(world):
@@ -235,7 +209,7 @@ def test_others_go_on(world):
     hash_kv = world.client.channel.unary_unary(
         '/' + MA + 'HashKV',
         request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=E.HashKVResponse.FromString,
+        response_deserializer=pb.HashKVResponse.FromString,
     )
     revisions = [world.put(b'x') for _ in range(20)]
     good = seen = True
@@ -243,18 +217,14 @@ def test_others_go_on(world):
     for _ in range(10):
         asked = [
             hash_kv.future(
-                E.HashKVRequest(revision=r), timeout=120 * claviger.SLOW
+                pb.HashKVRequest(revision=r), timeout=120 * claviger.SLOW
             )
             for r in revisions * HASHES
         ]
         n = 0
         while not any(f.done() for f in asked[-20:]):
             world.put(b'x', b'%d' % n)
-            got = world.client.call(
-                KV + 'Range',
-                E.RangeRequest(key=b'x', serializable=True),
-                E.RangeResponse,
-            )
+            got = world.client.range(b'x', serializable=True)
             seen = seen and got.kvs[0].value == b'%d' % n
             n += 1
         hashes = [f.result().hash for f in asked]

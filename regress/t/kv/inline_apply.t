@@ -6,8 +6,6 @@ import re
 import time
 
 import claviger
-from claviger.client import rpc
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 PUTS = 300
@@ -30,7 +28,7 @@ def put_all(thread, value):
     """(sleeps of the thread, seconds)"""
     begun, before = time.monotonic(), sleeps(thread)
     for _ in range(PUTS):
-        rpc.put(client, b'k', value)
+        client.put(b'k', value)
     return sleeps(thread) - before, time.monotonic() - begun
 
 
@@ -40,7 +38,7 @@ client = claviger.Client(server)
 # only after that.
 put_all('log', b'v')
 TAP.ok(
-    injection.wait_for(lambda: glob.glob(server.data + '/log/spare-*')),
+    claviger.wait_until(lambda: glob.glob(server.data + '/log/spare-*')),
     'the log thread still prepares a spare segment',
 )
 for thread in 'log', 'apply':
@@ -56,7 +54,7 @@ server.kill9()
 server.env['CLAVIGER_INJECT'] = 'apply-inline=error:16'
 client = claviger.Client(server.start())
 TAP.equal(
-    rpc.get(client, b'k').kvs[0].version, 4 * PUTS, 'all puts survive kill -9'
+    client.range(b'k').kvs[0].version, 4 * PUTS, 'all puts survive kill -9'
 )
 count, _ = put_all('apply', b'v')
 TAP.ok(

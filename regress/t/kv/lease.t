@@ -10,11 +10,8 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, wait_until
-from claviger.client.rpc import delete, revoke
+from claviger import authpb, error_of, pb, wait_until
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 S = grpc.StatusCode
 KV, LE, AU, MA = (
@@ -24,50 +21,27 @@ NOT_FOUND = (S.NOT_FOUND, 'etcdserver: requested lease not found')
 
 
 def grant(client, ttl, lease=0):
-    return client.call(
-        LE + 'LeaseGrant',
-        E.LeaseGrantRequest(TTL=ttl, ID=lease),
-        E.LeaseGrantResponse,
-    )
+    return client.call(LE + 'LeaseGrant', TTL=ttl, ID=lease)
 
 
 def time_to_live(client, lease, keys=False):
-    return client.call(
-        LE + 'LeaseTimeToLive',
-        E.LeaseTimeToLiveRequest(ID=lease, keys=keys),
-        E.LeaseTimeToLiveResponse,
-    )
+    return client.call(LE + 'LeaseTimeToLive', ID=lease, keys=keys)
 
 
 def leases(client):
-    return [
-        s.ID
-        for s in client.call(
-            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ).leases
-    ]
+    return [s.ID for s in client.call(LE + 'LeaseLeases').leases]
 
 
 def keep_alive(client, lease):
-    return client.stream(
-        LE + 'LeaseKeepAlive',
-        E.LeaseKeepAliveRequest(ID=lease),
-        E.LeaseKeepAliveResponse,
-    )[0].TTL
+    return client.stream(LE + 'LeaseKeepAlive', ID=lease)[0].TTL
 
 
 def put(client, key, lease=0, **more):
-    return client.call(
-        KV + 'Put',
-        E.PutRequest(key=key, value=b'v', lease=lease, **more),
-        E.PutResponse,
-    )
+    return client.call(KV + 'Put', key=key, value=b'v', lease=lease, **more)
 
 
 def get(client, key, end=b''):
-    return client.call(
-        KV + 'Range', E.RangeRequest(key=key, range_end=end), E.RangeResponse
-    )
+    return client.call(KV + 'Range', key=key, range_end=end)
 
 
 def grant_with_keys(client, ttl, *keys):
@@ -78,16 +52,14 @@ def grant_with_keys(client, ttl, *keys):
         began = time.monotonic()
         lease = grant(client, ttl).ID
         puts = [
-            E.RequestOp(request_put=E.PutRequest(key=key, lease=lease))
+            pb.RequestOp(request_put=pb.PutRequest(key=key, lease=lease))
             for key in keys
         ]
         try:
             return (
                 lease,
                 began,
-                client.call(
-                    KV + 'Txn', E.TxnRequest(success=puts), E.TxnResponse
-                ).header.revision,
+                client.call(KV + 'Txn', success=puts).header.revision,
             )
         except grpc.RpcError as error:
             if error.code() != S.NOT_FOUND or time.monotonic() - began < ttl:
@@ -103,7 +75,7 @@ class KeepAlives:
         stub = client.channel.stream_stream(
             '/' + LE + 'LeaseKeepAlive',
             request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=E.LeaseKeepAliveResponse.FromString,
+            response_deserializer=pb.LeaseKeepAliveResponse.FromString,
         )
         self.answers = stub(
             iter(self.asks.get, None),
@@ -112,7 +84,7 @@ class KeepAlives:
         )
 
     def ask(self, lease):
-        self.asks.put(E.LeaseKeepAliveRequest(ID=lease))
+        self.asks.put(pb.LeaseKeepAliveRequest(ID=lease))
         return next(self.answers)
 
     def close(self):
@@ -150,7 +122,7 @@ def test_grant(c):
         'a lease ID that is in use is rejected',
     )
     TAP.equal(
-        error_of(lambda: revoke(c, 12345)),
+        error_of(lambda: c.revoke_lease(12345)),
         NOT_FOUND,
         'revoking an unknown lease fails with NOT_FOUND',
     )
@@ -172,7 +144,7 @@ def test_grant(c):
         'leases are listed in the order of their remaining time',
     )
     # the shortest leases may expire first
-    assert {error_of(lambda: revoke(c, lease)) for lease in leases(c)} <= {
+    assert {error_of(lambda: c.revoke_lease(lease)) for lease in leases(c)} <= {
         None,
         NOT_FOUND,
     }
@@ -206,7 +178,7 @@ def test_keys(c):
         ([b'k3'], [b'k1']),
         'a put moves a key to another lease, detaches it, or keeps it with ignore_lease',
     )
-    delete(c, b'k3')
+    c.delete(b'k3')
     put(c, b'k3')
     TAP.equal(
         list(time_to_live(c, a, True).keys),
@@ -218,14 +190,10 @@ def test_keys(c):
         NOT_FOUND,
         'a put with an unknown lease fails with NOT_FOUND',
     )
-    op = lambda key, lease: E.RequestOp(
-        request_put=E.PutRequest(key=key, value=b'v', lease=lease)
+    op = lambda key, lease: pb.RequestOp(
+        request_put=pb.PutRequest(key=key, value=b'v', lease=lease)
     )
-    c.call(
-        KV + 'Txn',
-        E.TxnRequest(success=[op(b't1', a), op(b't2', a), op(b't3', b)]),
-        E.TxnResponse,
-    )
+    c.call(KV + 'Txn', success=[op(b't1', a), op(b't2', a), op(b't3', b)])
     TAP.equal(
         sorted(time_to_live(c, a, True).keys),
         [b't1', b't2'],
@@ -233,7 +201,7 @@ def test_keys(c):
     )
     TAP.equal(get(c, b't1').kvs[0].lease, a, 'Range returns the lease of a key')
     before = get(c, b'k', b'z')
-    answer = revoke(c, a)
+    answer = c.revoke_lease(a)
     after = get(c, b'k', b'z')
     TAP.equal(
         answer.header.revision,
@@ -246,11 +214,11 @@ def test_keys(c):
         'a revoke deletes the keys of that lease and no others',
     )
     TAP.equal(
-        revoke(c, grant(c, 100).ID).header.revision,
+        c.revoke_lease(grant(c, 100).ID).header.revision,
         after.header.revision,
         'revoking a lease without keys creates no revision',
     )
-    revoke(c, b)
+    c.revoke_lease(b)
 
 
 def outlive_later_lease(c, stream):
@@ -325,7 +293,7 @@ def test_expiry(c):
         wait_until(lambda: get(c, b'f').count == 0, 20),
         'a lease expires once its keepalives stop',
     )
-    revoke(c, stays)
+    c.revoke_lease(stays)
 
 
 def left_at_least(ttl, since):
@@ -398,9 +366,7 @@ def test_restart(server, c):
 
     # checkpoints are taken each second by this server
     assert wait_until(lambda: time_to_live(c, lease).TTL <= 595)
-    index = lambda: c.call(
-        MA + 'Status', E.StatusRequest(), E.StatusResponse
-    ).raftIndex
+    index = lambda: c.call(MA + 'Status').raftIndex
     begin = index()
     TAP.ok(
         wait_until(lambda: index() >= begin + 2, 20),
@@ -415,7 +381,7 @@ def test_restart(server, c):
         'after a crash, an idle lease has the remaining time of its last checkpoint (%d)'
         % t.TTL,
     )
-    revoke(c, lease)
+    c.revoke_lease(lease)
     server.kill9()
     server.start()
     c = claviger.Client(server)
@@ -444,37 +410,21 @@ def test_lessor_dies(server, c):
 
 
 def test_auth(server, c):
-    T = P['authpb'].Permission
+    T = authpb.Permission
     for name in ('root', 'user'):
-        c.call(
-            AU + 'UserAdd',
-            E.AuthUserAddRequest(name=name, password=name),
-            E.AuthUserAddResponse,
-        )
-        c.call(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name=name),
-            E.AuthRoleAddResponse,
-        )
-        c.call(
-            AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user=name, role=name),
-            E.AuthUserGrantRoleResponse,
-        )
+        c.call(AU + 'UserAdd', name=name, password=name)
+        c.call(AU + 'RoleAdd', name=name)
+        c.call(AU + 'UserGrantRole', user=name, role=name)
     c.call(
         AU + 'RoleGrantPermission',
-        E.AuthRoleGrantPermissionRequest(
-            name='user', perm=T(permType=T.READWRITE, key=b'a', range_end=b'b')
-        ),
-        E.AuthRoleGrantPermissionResponse,
+        name='user',
+        perm=T(permType=T.READWRITE, key=b'a', range_end=b'b'),
     )
-    c.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    c.call(AU + 'AuthEnable')
 
     def log_in(name):
         answer = claviger.Client(server).call(
-            AU + 'Authenticate',
-            E.AuthenticateRequest(name=name, password=name),
-            E.AuthenticateResponse,
+            AU + 'Authenticate', name=name, password=name
         )
         return claviger.Client(server, token=answer.token)
 
@@ -499,7 +449,7 @@ def test_auth(server, c):
         denied,
         'a denied keepalive terminates its stream',
     )
-    delete(root, b'z1')
+    root.delete(b'z1')
     stream = KeepAlives(user)
     TAP.equal(
         stream.ask(lease).TTL,
@@ -512,11 +462,7 @@ def test_auth(server, c):
         100,
         'a keepalive is still permitted after a permitted key is attached',
     )
-    root.call(
-        AU + 'UserRevokeRole',
-        E.AuthUserRevokeRoleRequest(name='user', role='user'),
-        E.AuthUserRevokeRoleResponse,
-    )
+    root.call(AU + 'UserRevokeRole', name='user', role='user')
     TAP.equal(
         error_of(lambda: stream.ask(lease)),
         denied,
@@ -529,11 +475,7 @@ def test_auth(server, c):
         100,
         'a user without permissions may renew a lease without keys',
     )
-    root.call(
-        AU + 'UserChangePassword',
-        E.AuthUserChangePasswordRequest(name='user', password='x'),
-        E.AuthUserChangePasswordResponse,
-    )
+    root.call(AU + 'UserChangePassword', name='user', password='x')
     TAP.equal(
         error_of(lambda: stream.ask(empty)),
         (S.UNAVAILABLE, 'claviger: the token is no longer valid, log in again'),
@@ -552,7 +494,7 @@ def test_auth(server, c):
         wait_until(lambda: get(root, b'x1').count == 0, 20),
         'leases expire while authentication is enabled',
     )
-    root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
+    root.call(AU + 'AuthDisable')
 
 
 def main():

@@ -13,12 +13,9 @@ import time
 import grpc
 
 import claviger
-from claviger import wait_until
-from claviger.client.rpc import put
+from claviger import pb, wait_until
 from claviger.harness import privileges
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 KV, LE = 'etcdserverpb.KV/', 'etcdserverpb.Lease/'
 LEASES = int(os.environ.get('LEASES', '10000'))
@@ -26,19 +23,11 @@ RATE = 1000
 
 
 def count(client):
-    return len(
-        client.call(
-            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ).leases
-    )
+    return len(client.call('Lease/LeaseLeases').leases)
 
 
 def keys(client):
-    return client.call(
-        KV + 'Range',
-        E.RangeRequest(key=b'm/', range_end=b'm0', count_only=True),
-        E.RangeResponse,
-    ).count
+    return client.range(b'm/', range_end=b'm0', count_only=True).count
 
 
 def in_flight(client, method, requests, response, window=200):
@@ -85,7 +74,7 @@ class Putter(threading.Thread):
     def run(self):
         while not self.stopping.is_set():
             start = time.time()
-            put(self.client, b'putter')
+            self.client.put(b'putter', b'v')
             self.slowest = max(self.slowest, time.time() - start)
             self.n += 1
 
@@ -105,18 +94,18 @@ def test_many(server, c):
     in_flight(
         c,
         LE + 'LeaseGrant',
-        (E.LeaseGrantRequest(ID=n + 1, TTL=ttl) for n in range(LEASES)),
-        E.LeaseGrantResponse,
+        (pb.LeaseGrantRequest(ID=n + 1, TTL=ttl) for n in range(LEASES)),
+        pb.LeaseGrantResponse,
     )
     granted = time.time()
     in_flight(
         c,
         KV + 'Put',
         (
-            E.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1)
+            pb.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1)
             for n in range(0, LEASES, 10)
         ),
-        E.PutResponse,
+        pb.PutResponse,
     )
     TAP.ok(
         granted - start < ttl,
@@ -126,13 +115,13 @@ def test_many(server, c):
     stub = c.channel.stream_stream(
         '/' + LE + 'LeaseKeepAlive',
         request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=E.LeaseKeepAliveResponse.FromString,
+        response_deserializer=pb.LeaseKeepAliveResponse.FromString,
     )
     # all of them end at about one moment
     kept = [
         a.TTL
         for a in stub(
-            iter([E.LeaseKeepAliveRequest(ID=n + 1) for n in range(LEASES)]),
+            iter([pb.LeaseKeepAliveRequest(ID=n + 1) for n in range(LEASES)]),
             timeout=60 * claviger.SLOW,
         )
     ]
@@ -195,15 +184,11 @@ def test_keys_first(server, c):
         in_flight(
             c,
             LE + 'LeaseGrant',
-            (E.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)),
-            E.LeaseGrantResponse,
+            (pb.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)),
+            pb.LeaseGrantResponse,
         )
-        c.call(
-            LE + 'LeaseGrant',
-            E.LeaseGrantRequest(ID=LEASES + 1, TTL=2),
-            E.LeaseGrantResponse,
-        )
-        put(c, b'm/lock', lease=LEASES + 1)
+        c.call('Lease/LeaseGrant', ID=LEASES + 1, TTL=2)
+        c.put(b'm/lock', b'v', lease=LEASES + 1)
         time.sleep(3)
     finally:
         os.kill(lessor, signal.SIGCONT)
@@ -225,7 +210,7 @@ def test_flood(server, c):
     def flood(seconds):
         return subprocess.Popen(
             [
-                os.path.join(claviger.BINDIR, 'clav_bench'),
+                claviger.program('clav_bench'),
                 '-e',
                 server.url,
                 '-o',
@@ -273,24 +258,22 @@ def test_flood(server, c):
     )
 
     # one that sends and does not read
-    lease = c.call(
-        LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse
-    ).ID
+    lease = c.call('Lease/LeaseGrant', TTL=100).ID
     deaf = claviger.Client(server)
-    put(deaf, b'deaf')
+    deaf.put(b'deaf', b'v')
     before = memory_kb(server)
     sent = [0]
 
     def endless():
         while not done.is_set():
             sent[0] += 1
-            yield E.LeaseKeepAliveRequest(ID=lease)
+            yield pb.LeaseKeepAliveRequest(ID=lease)
 
     done = threading.Event()
     stub = deaf.channel.stream_stream(
         '/' + LE + 'LeaseKeepAlive',
         request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=E.LeaseKeepAliveResponse.FromString,
+        response_deserializer=pb.LeaseKeepAliveResponse.FromString,
     )
     answers = stub(endless(), timeout=60 * claviger.SLOW)
     time.sleep(4)
@@ -318,11 +301,7 @@ def test_quota():
     error, n = None, 0
     while error is None and n < 5000:
         error = claviger.error_of(
-            lambda: c.call(
-                LE + 'LeaseGrant',
-                E.LeaseGrantRequest(ID=n + 1, TTL=1000),
-                E.LeaseGrantResponse,
-            )
+            lambda: c.call('Lease/LeaseGrant', ID=n + 1, TTL=1000)
         )
         n += error is None
     TAP.ok(
@@ -333,29 +312,19 @@ def test_quota():
         repr(error),
     )
     TAP.equal(
-        claviger.error_of(lambda: put(c, b'a')),
+        claviger.error_of(lambda: c.put(b'a', b'v')),
         None,
         'puts succeed when the limit on leases is reached',
     )
-    c.call(
-        LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=1), E.LeaseRevokeResponse
-    )
+    c.call('Lease/LeaseRevoke', ID=1)
     TAP.equal(
         count(c),
         n - 1,
         'LeaseRevoke succeeds when the limit on leases is reached',
     )
-    c.call(
-        LE + 'LeaseGrant',
-        E.LeaseGrantRequest(ID=1, TTL=1000),
-        E.LeaseGrantResponse,
-    )
+    c.call('Lease/LeaseGrant', ID=1, TTL=1000)
     TAP.equal(
-        c.stream(
-            LE + 'LeaseKeepAlive',
-            E.LeaseKeepAliveRequest(ID=2),
-            E.LeaseKeepAliveResponse,
-        )[0].TTL,
+        c.stream('Lease/LeaseKeepAlive', ID=2)[0].TTL,
         1000,
         'keepalives succeed when the limit on leases is reached',
     )

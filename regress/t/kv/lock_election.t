@@ -9,58 +9,42 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, wait_until
+from claviger import authpb, error_of, protos, wait_until
 from claviger.client import jsonclient, rawhttp2
 from claviger.client.rpc import contenders as get
-from claviger.client.rpc import grant, leader_of, revoke
+from claviger.client.rpc import leader_of
 
-P = claviger.load_protos()
-E, L, C = P['etcdserverpb'], P['v3lockpb'], P['v3electionpb']
+L, C = protos['v3lockpb'], protos['v3electionpb']
 TAP = claviger.Tap()
 S = grpc.StatusCode
-LE, AU, LO, EL = (
-    'etcdserverpb.Lease/',
-    'etcdserverpb.Auth/',
-    'v3lockpb.Lock/',
-    'v3electionpb.Election/',
-)
+LO, EL = 'v3lockpb.Lock/', 'v3electionpb.Election/'
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
 def lock(c, name, lease=0, **more):
-    return c.call(
-        LO + 'Lock',
-        L.LockRequest(name=name, lease=lease),
-        L.LockResponse,
-        **more,
-    )
+    return c.call('v3lockpb.Lock/Lock', name=name, lease=lease, **more)
 
 
 def unlock(c, key):
-    return c.call(LO + 'Unlock', L.UnlockRequest(key=key), L.UnlockResponse)
+    return c.call('v3lockpb.Lock/Unlock', key=key)
 
 
 def campaign(c, name, value, lease=0, **more):
     return c.call(
-        EL + 'Campaign',
-        C.CampaignRequest(name=name, value=value, lease=lease),
-        C.CampaignResponse,
+        'v3electionpb.Election/Campaign',
+        name=name,
+        value=value,
+        lease=lease,
         **more,
     ).leader
 
 
 def proclaim(c, leader, value):
-    return c.call(
-        EL + 'Proclaim',
-        C.ProclaimRequest(leader=leader, value=value),
-        C.ProclaimResponse,
-    )
+    return c.call('v3electionpb.Election/Proclaim', leader=leader, value=value)
 
 
 def resign(c, leader):
-    return c.call(
-        EL + 'Resign', C.ResignRequest(leader=leader), C.ResignResponse
-    )
+    return c.call('v3electionpb.Election/Resign', leader=leader)
 
 
 def gets_in_line(c, prefix, n, name):
@@ -118,7 +102,7 @@ def test_lock(server, c):
         L.LockRequest(name=name, lease=lease),
         L.LockResponse,
     )
-    a, b, d = grant(c), grant(c), grant(c)
+    a, b, d = c.grant_lease(), c.grant_lease(), c.grant_lease()
     held = lock(c, b'l', a)
     TAP.equal(
         held.key,
@@ -185,7 +169,7 @@ def test_lock(server, c):
 
     third = waiting(b'l', d)
     gets_in_line(c, b'l/', 2, 'a client joins the queue again after a timeout')
-    revoke(c, b)
+    c.revoke_lease(b)
     TAP.equal(
         third.result().key,
         b'l/%x' % d,
@@ -193,7 +177,7 @@ def test_lock(server, c):
     )
     second = waiting(b'l', a)
     gets_in_line(c, b'l/', 2, 'a former holder joins the queue again')
-    revoke(c, a)
+    c.revoke_lease(a)
     TAP.equal(
         second.result(),
         (S.UNKNOWN, 'mutex: session is expired'),
@@ -204,11 +188,7 @@ def test_lock(server, c):
     unlock(c, b'l/%x' % d)
     key = own.result().key
     kv = get(c, b'l/')[0]
-    ttl = c.call(
-        LE + 'LeaseTimeToLive',
-        E.LeaseTimeToLiveRequest(ID=kv.lease),
-        E.LeaseTimeToLiveResponse,
-    )
+    ttl = c.call('Lease/LeaseTimeToLive', ID=kv.lease)
     TAP.equal(
         (key, ttl.grantedTTL),
         (b'l/%x' % kv.lease, 60),
@@ -231,17 +211,13 @@ def test_lock(server, c):
         'Lock with an unknown lease fails with NOT_FOUND',
     )
 
-    c.call(
-        LE + 'LeaseGrant',
-        E.LeaseGrantRequest(TTL=100, ID=-26),
-        E.LeaseGrantResponse,
-    )
+    c.call('Lease/LeaseGrant', TTL=100, ID=-26)
     TAP.equal(
         lock(c, b'n', -26).key,
         b'n/-1a',
         'the key of a lock shows a negative lease ID with its sign',
     )
-    revoke(c, -26)
+    c.revoke_lease(-26)
 
     # many at once: never two, and all get it
     inside, most, done = [], [], []
@@ -249,7 +225,7 @@ def test_lock(server, c):
     def compete():
         client = claviger.Client(server)
         for _ in range(5):
-            key = lock(client, b'many', grant(client), timeout=60).key
+            key = lock(client, b'many', client.grant_lease(), timeout=60).key
             inside.append(key)
             most.append(len(inside))
             time.sleep(0.002)
@@ -270,7 +246,7 @@ def test_lock(server, c):
 
 
 def test_election(server, c):
-    a, b = grant(c), grant(c)
+    a, b = c.grant_lease(), c.grant_lease()
     TAP.equal(
         error_of(lambda: leader_of(c, b'e')),
         (S.UNKNOWN, 'election: no leader'),
@@ -369,7 +345,7 @@ def test_election(server, c):
             (S.UNKNOWN, '"leader" field must be provided'),
             'Proclaim and Resign require the field leader',
         )
-    revoke(c, b)
+    c.revoke_lease(b)
     TAP.ok(
         not isinstance(third.result(), tuple),
         "the next Campaign call succeeds when the leader's lease is revoked",
@@ -403,49 +379,27 @@ def test_election(server, c):
 
 
 def test_auth(server, c):
-    T = P['authpb'].Permission
+    T = authpb.Permission
     for name in ('root', 'user'):
-        c.call(
-            AU + 'UserAdd',
-            E.AuthUserAddRequest(name=name, password=name),
-            E.AuthUserAddResponse,
-        )
-        c.call(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name=name),
-            E.AuthRoleAddResponse,
-        )
-        c.call(
-            AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user=name, role=name),
-            E.AuthUserGrantRoleResponse,
-        )
+        c.call('Auth/UserAdd', name=name, password=name)
+        c.call('Auth/RoleAdd', name=name)
+        c.call('Auth/UserGrantRole', user=name, role=name)
     c.call(
-        AU + 'RoleGrantPermission',
-        E.AuthRoleGrantPermissionRequest(
-            name='user',
-            perm=T(permType=T.READWRITE, key=b'mine/', range_end=b'mine0'),
-        ),
-        E.AuthRoleGrantPermissionResponse,
+        'Auth/RoleGrantPermission',
+        name='user',
+        perm=T(permType=T.READWRITE, key=b'mine/', range_end=b'mine0'),
     )
     c.call(
-        AU + 'RoleGrantPermission',
-        E.AuthRoleGrantPermissionRequest(
-            name='user',
-            perm=T(permType=T.WRITE, key=b'blind/', range_end=b'blind0'),
-        ),
-        E.AuthRoleGrantPermissionResponse,
+        'Auth/RoleGrantPermission',
+        name='user',
+        perm=T(permType=T.WRITE, key=b'blind/', range_end=b'blind0'),
     )
-    c.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    c.call('Auth/AuthEnable')
 
     def log_in(name):
         return (
             claviger.Client(server)
-            .call(
-                AU + 'Authenticate',
-                E.AuthenticateRequest(name=name, password=name),
-                E.AuthenticateResponse,
-            )
+            .call('Auth/Authenticate', name=name, password=name)
             .token
         )
 
@@ -459,12 +413,7 @@ def test_auth(server, c):
         lock(user, b'mine').key.startswith(b'mine/'),
         'a user may lock a name with READWRITE permission on its prefix',
     )
-    leases = lambda: {
-        s.ID
-        for s in root.call(
-            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ).leases
-    }
+    leases = lambda: {s.ID for s in root.call('Lease/LeaseLeases').leases}
     before = leases()
     for what, name in (
         ('a name without any permission', b'theirs'),
@@ -535,11 +484,7 @@ def test_auth(server, c):
         metadata=[('token', token)],
     )
     next(stream)
-    root.call(
-        AU + 'UserRevokeRole',
-        E.AuthUserRevokeRoleRequest(name='user', role='user'),
-        E.AuthUserRevokeRoleResponse,
-    )
+    root.call('Auth/UserRevokeRole', name='user', role='user')
     unlock(root, get(root, b'mine/')[0].key)
     TAP.equal(
         waiting.result(),
@@ -551,7 +496,7 @@ def test_auth(server, c):
         DENIED,
         'an Observe stream is terminated when its user loses the permission',
     )
-    root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
+    root.call('Auth/AuthDisable')
 
 
 def test_token_ends():
@@ -559,28 +504,16 @@ def test_token_ends():
     ttl = int(3 * claviger.SLOW)
     server = claviger.Server(args=['--auth-token-ttl', str(ttl)]).start()
     c = claviger.Client(server)
-    c.call(
-        AU + 'UserAdd',
-        E.AuthUserAddRequest(name='root', password='root'),
-        E.AuthUserAddResponse,
-    )
-    c.call(
-        AU + 'UserGrantRole',
-        E.AuthUserGrantRoleRequest(user='root', role='root'),
-        E.AuthUserGrantRoleResponse,
-    )
-    leader = campaign(c, b'e', b'1', grant(c))
-    held, lease = lock(c, b'l', grant(c)).key, grant(c)
-    c.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    c.call('Auth/UserAdd', name='root', password='root')
+    c.call('Auth/UserGrantRole', user='root', role='root')
+    leader = campaign(c, b'e', b'1', c.grant_lease())
+    held, lease = lock(c, b'l', c.grant_lease()).key, c.grant_lease()
+    c.call('Auth/AuthEnable')
 
     def log_in():
         return (
             claviger.Client(server)
-            .call(
-                AU + 'Authenticate',
-                E.AuthenticateRequest(name='root', password='root'),
-                E.AuthenticateResponse,
-            )
+            .call('Auth/Authenticate', name='root', password='root')
             .token
         )
 
@@ -649,8 +582,8 @@ def test_token_ends():
 def test_middle_leaves(server, c):
     """The last of three clients waits for the second, and then anew for the
     first."""
-    held = lock(c, b'middle', grant(c)).key
-    leases, calls = [grant(c), grant(c)], []
+    held = lock(c, b'middle', c.grant_lease()).key
+    leases, calls = [c.grant_lease(), c.grant_lease()], []
     for lease in leases:
         calls.append(
             Call(
@@ -667,7 +600,7 @@ def test_middle_leaves(server, c):
             'a client joins a queue whose middle waiter will leave',
         )
     wait_until(lambda: watched_ranges(server) == 4)
-    revoke(c, leases[0])
+    c.revoke_lease(leases[0])
     wait_until(lambda: watched_ranges(server) <= 2)
     unlock(c, held)
     TAP.equal(
@@ -682,7 +615,7 @@ def test_waits_first():
     anything yet."""
     server = claviger.Server(args=['--first-request-timeout', '1s']).start()
     c = claviger.Client(server)
-    lock(c, b'first', grant(c))
+    lock(c, b'first', c.grant_lease())
     waiting = [
         Call(server, LO + 'Lock', L.LockRequest(name=b'first'), L.LockResponse),
         Call(
@@ -696,7 +629,7 @@ def test_waits_first():
     seen = []
     thread = threading.Thread(
         target=lambda: seen.append(
-            http.call(LO + 'Lock', L.LockRequest(name=b'first'), L.LockResponse)
+            http.call('v3lockpb.Lock/Lock', name=b'first')
         )
     )
     thread.start()
@@ -721,11 +654,7 @@ def test_waits_first():
         4,
         'waiting calls stay in the queue beyond first_request_timeout',
     )
-    c.call(
-        EL + 'Campaign',
-        C.CampaignRequest(name=b'nobody', value=b'somebody'),
-        C.CampaignResponse,
-    )
+    c.call('v3electionpb.Election/Campaign', name=b'nobody', value=b'somebody')
     TAP.equal(
         next(told).kv.value,
         b'somebody',
@@ -761,12 +690,12 @@ def main():
     test_auth(server, c)
     test_token_ends()
     test_waits_first()
-    blocked = grant(c)
+    blocked = c.grant_lease()
     lock(c, b'end', blocked)
     waiting = Call(
         server,
         LO + 'Lock',
-        L.LockRequest(name=b'end', lease=grant(c)),
+        L.LockRequest(name=b'end', lease=c.grant_lease()),
         L.LockResponse,
     )
     gets_in_line(

@@ -8,22 +8,19 @@ import signal
 
 import claviger
 from claviger import metric, wait_until
-from claviger.client import rpc
-from claviger.client.rpc import call
-from claviger.faults import injection
 
 TAP = claviger.Tap()
-POINTS = injection.Points(
+POINTS = claviger.Points(
     [('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')]
 )
 SERVER = claviger.Server(env=POINTS.env()).start()
 CLIENT = claviger.Client(SERVER)
 HOLDER, KEY = b'l/holder', b'l/7'
 REQUESTS = {
-    'v3lockpb.Lock/Lock': injection.P['v3lockpb'].LockRequest(
+    'v3lockpb.Lock/Lock': claviger.protos['v3lockpb'].LockRequest(
         name=b'l', lease=7
     ),
-    'v3electionpb.Election/Campaign': injection.P[
+    'v3electionpb.Election/Campaign': claviger.protos[
         'v3electionpb'
     ].CampaignRequest(name=b'l', lease=7, value=b'v'),
 }
@@ -65,16 +62,16 @@ class Attempt:
 
 
 def has_key():
-    return call(CLIENT, 'KV/Range', key=KEY).count == 1
+    return CLIENT.range(KEY).count == 1
 
 
 def delete(key):
-    call(CLIENT, 'KV/DeleteRange', key=key)
+    CLIENT.delete(key)
 
 
 def reset():
     delete(KEY)
-    rpc.put(CLIENT, HOLDER, b'')
+    CLIENT.put(HOLDER, b'')
     assert wait_until(lambda: metric(SERVER, 'claviger_watch_ranges') == 0)
 
 
@@ -129,7 +126,7 @@ def cancel_during_put(method):
     attempt.close()
 
 
-call(CLIENT, 'Lease/LeaseGrant', ID=7, TTL=9000)
+CLIENT.call('Lease/LeaseGrant', ID=7, TTL=9000)
 for method in REQUESTS:
     check(method)
     cancel_during_put(method)

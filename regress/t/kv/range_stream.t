@@ -5,21 +5,19 @@ client that stops reading."""
 import grpc
 
 import claviger
+from claviger import pb
 from claviger.client import rawhttp2
-from claviger.client.watch import KV, E
 
 TAP = claviger.Tap()
 
 
 def stream(client, **fields):
-    return client.stream(
-        KV + 'RangeStream', E.RangeRequest(**fields), E.RangeStreamResponse
-    )
+    return client.stream('KV/RangeStream', **fields)
 
 
 def check(client, name, **fields):
     """The parts together are what Range answers."""
-    want = client.call(KV + 'Range', E.RangeRequest(**fields), E.RangeResponse)
+    want = client.call('KV/Range', **fields)
     parts = [p.range_response for p in stream(client, **fields)]
     TAP.ok(
         len(parts) >= 1
@@ -49,24 +47,17 @@ def main():
     client = claviger.Client(server)
     for base in range(0, 3000, 100):
         client.call(
-            KV + 'Txn',
-            E.TxnRequest(
-                success=[
-                    E.RequestOp(
-                        request_put=E.PutRequest(
-                            key=b'k%05d' % i, value=b'v' * 1000
-                        )
+            'KV/Txn',
+            success=[
+                pb.RequestOp(
+                    request_put=pb.PutRequest(
+                        key=b'k%05d' % i, value=b'v' * 1000
                     )
-                    for i in range(base, base + 100)
-                ]
-            ),
-            E.TxnResponse,
+                )
+                for i in range(base, base + 100)
+            ],
         )
-    middle = client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'k00100', range_end=b'k00200'),
-        E.DeleteRangeResponse,
-    ).header.revision
+    middle = client.delete(b'k00100', range_end=b'k00200').header.revision
     all_keys = dict(key=b'k', range_end=b'l')
     parts = check(client, 'all keys', **all_keys)
     TAP.ok(
@@ -91,15 +82,11 @@ def main():
         **all_keys,
     )
     for i in (7, 2000, 30, 500):
-        client.call(
-            KV + 'Put',
-            E.PutRequest(key=b'k%05d' % i, value=b'a'),
-            E.PutResponse,
-        )
+        client.put(b'k%05d' % i, b'a')
     for target in (
-        E.RangeRequest.MOD,
-        E.RangeRequest.VERSION,
-        E.RangeRequest.VALUE,
+        pb.RangeRequest.MOD,
+        pb.RangeRequest.VERSION,
+        pb.RangeRequest.VALUE,
     ):
         check(client, 'sort target %d' % target, sort_target=target, **all_keys)
         check(
@@ -112,14 +99,14 @@ def main():
     check(
         client,
         'sort target, count only',
-        sort_target=E.RangeRequest.MOD,
+        sort_target=pb.RangeRequest.MOD,
         count_only=True,
         **all_keys,
     )
     check(
         client,
         'sort target, missing key',
-        sort_target=E.RangeRequest.MOD,
+        sort_target=pb.RangeRequest.MOD,
         key=b'nothing',
     )
     check(client, 'keys only', keys_only=True, serializable=True, **all_keys)
@@ -135,7 +122,7 @@ def main():
     for name, fields, want in (
         (
             'a descending sort order',
-            dict(sort_order=E.RangeRequest.DESCEND, key=b'k'),
+            dict(sort_order=pb.RangeRequest.DESCEND, key=b'k'),
             (
                 grpc.StatusCode.UNIMPLEMENTED,
                 'RangeStream does not support custom sort orders',
@@ -144,8 +131,8 @@ def main():
         (
             'a sort target with an explicit order',
             dict(
-                sort_order=E.RangeRequest.ASCEND,
-                sort_target=E.RangeRequest.MOD,
+                sort_order=pb.RangeRequest.ASCEND,
+                sort_target=pb.RangeRequest.MOD,
                 key=b'k',
             ),
             (
@@ -191,13 +178,9 @@ def main():
     server = claviger.Server(args=['--client-send-timeout=1s']).start()
     client = claviger.Client(server)
     for i in range(40):
-        client.call(
-            KV + 'Put',
-            E.PutRequest(key=b'k%05d' % i, value=b'v' * 1000000),
-            E.PutResponse,
-        )
+        client.put(b'k%05d' % i, b'v' * 1000000)
     wire = rawhttp2.Wire(server)
-    message = E.RangeRequest(**all_keys).SerializeToString()
+    message = pb.RangeRequest(**all_keys).SerializeToString()
     wire.send(
         rawhttp2.unary(1, b'/etcdserverpb.KV/RangeStream', message), read=False
     )
@@ -217,11 +200,7 @@ def main():
         'a stalled RangeStream holds little memory',
         str(wire.memory()),
     )
-    client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=20, physical=True),
-        E.CompactionResponse,
-    )
+    client.call('KV/Compact', revision=20, physical=True)
     TAP.ok(True, 'a stalled RangeStream does not block a physical compaction')
     wire.close()
     client.close()

@@ -7,11 +7,8 @@ calls, as etcd has them (doc/reference/etcd-api.md), from a running server."""
 import grpc
 
 import claviger
-from claviger import error_of
+from claviger import authpb, error_of, pb
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
-A = P['authpb']
 TAP = claviger.Tap()
 KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
 S = grpc.StatusCode
@@ -27,56 +24,46 @@ def raw(client, path, data, **options):
 
 
 def rng(**f):
-    return (KV + 'Range', E.RangeRequest(**f), E.RangeResponse)
+    return (KV + 'Range', pb.RangeRequest(**f))
 
 
 def put(**f):
-    return (KV + 'Put', E.PutRequest(**f), E.PutResponse)
+    return (KV + 'Put', pb.PutRequest(**f))
 
 
 def delete(**f):
-    return (
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(**f),
-        E.DeleteRangeResponse,
-    )
+    return (KV + 'DeleteRange', pb.DeleteRangeRequest(**f))
 
 
 def txn(**f):
-    return (KV + 'Txn', E.TxnRequest(**f), E.TxnResponse)
+    return (KV + 'Txn', pb.TxnRequest(**f))
 
 
 def compact(revision):
-    return (
-        KV + 'Compact',
-        E.CompactionRequest(revision=revision),
-        E.CompactionResponse,
-    )
+    return (KV + 'Compact', pb.CompactionRequest(revision=revision))
 
 
 def auth(method, **f):
     name = method if method.startswith('Auth') else 'Auth' + method
-    return (
-        AU + method,
-        getattr(E, name + 'Request')(**f),
-        getattr(E, name + 'Response'),
-    )
+    return (AU + method, getattr(pb, name + 'Request')(**f))
 
 
 def op(**f):
-    return E.RequestOp(**f)
+    return pb.RequestOp(**f)
 
 
 def op_put(key, **f):
-    return op(request_put=E.PutRequest(key=key, **f))
+    return op(request_put=pb.PutRequest(key=key, **f))
 
 
 def op_del(key, end=b''):
-    return op(request_delete_range=E.DeleteRangeRequest(key=key, range_end=end))
+    return op(
+        request_delete_range=pb.DeleteRangeRequest(key=key, range_end=end)
+    )
 
 
 def op_txn(**f):
-    return op(request_txn=E.TxnRequest(**f))
+    return op(request_txn=pb.TxnRequest(**f))
 
 
 EMPTY_KEY = (S.INVALID_ARGUMENT, 'etcdserver: key is not provided')
@@ -101,7 +88,7 @@ REFUSED = [
     ),
     (
         "a transaction's compare without a key is rejected",
-        txn(compare=[E.Compare()]),
+        txn(compare=[pb.Compare()]),
         EMPTY_KEY,
     ),
     (
@@ -174,7 +161,7 @@ REFUSED = [
     ),
     (
         'a transaction with 129 compares is rejected',
-        txn(compare=[E.Compare(key=b'a')] * 129),
+        txn(compare=[pb.Compare(key=b'a')] * 129),
         TOO_MANY,
     ),
     (
@@ -245,20 +232,22 @@ REFUSED = [
         auth(
             'RoleGrantPermission',
             name='x',
-            perm=A.Permission(key=b'b', range_end=b'a'),
+            perm=authpb.Permission(key=b'b', range_end=b'a'),
         ),
         MANAGEMENT,
     ),
     (
         'a grant without a key is rejected',
         auth(
-            'RoleGrantPermission', name='x', perm=A.Permission(range_end=b'a')
+            'RoleGrantPermission',
+            name='x',
+            perm=authpb.Permission(range_end=b'a'),
         ),
         MANAGEMENT,
     ),
     (
         'a grant to an unknown role is rejected',
-        auth('RoleGrantPermission', name='x', perm=A.Permission(key=b'a')),
+        auth('RoleGrantPermission', name='x', perm=authpb.Permission(key=b'a')),
         (S.FAILED_PRECONDITION, 'etcdserver: role name not found'),
     ),
     (
@@ -292,10 +281,8 @@ REFUSED = [
 
 
 def check_refused(client):
-    for name, (method, request, response), want in REFUSED:
-        TAP.equal(
-            error_of(lambda: client.call(method, request, response)), want, name
-        )
+    for name, (method, request), want in REFUSED:
+        TAP.equal(error_of(lambda: client.call(method, request)), want, name)
 
 
 def check_wire(client):
@@ -472,16 +459,16 @@ def check_answers(client):
     answer = call(
         txn(
             compare=[
-                E.Compare(
-                    result=E.Compare.EQUAL,
-                    target=E.Compare.VALUE,
+                pb.Compare(
+                    result=pb.Compare.EQUAL,
+                    target=pb.Compare.VALUE,
                     key=b'k1',
                     value=b'v2',
                 )
             ],
             success=[
                 op_put(b't1', value=b'1'),
-                op(request_range=E.RangeRequest(key=b't1')),
+                op(request_range=pb.RangeRequest(key=b't1')),
                 op_del(b't3'),
                 op_txn(success=[op_put(b't2', value=b'2')]),
             ],
@@ -582,7 +569,7 @@ def check_large_answers(client):
         *txn(
             success=[
                 op_put(b'x', value=b'y'),
-                op(request_range=E.RangeRequest(key=b'big', range_end=b'bih')),
+                op(request_range=pb.RangeRequest(key=b'big', range_end=b'bih')),
             ]
         )
     )
@@ -591,7 +578,7 @@ def check_large_answers(client):
         30,
         'a write transaction returns a response of 30 MB',
     )
-    all_big = op(request_range=E.RangeRequest(key=b'big', range_end=b'bih'))
+    all_big = op(request_range=pb.RangeRequest(key=b'big', range_end=b'bih'))
     answer = client.call(*txn(success=[all_big] * 9))
     TAP.equal(
         [len(r.response_range.kvs) for r in answer.responses],
@@ -601,18 +588,14 @@ def check_large_answers(client):
     for i in range(30, 270):
         client.call(*put(key=b'big%03d' % i, value=bytes([i % 256]) * 1000000))
     answer = client.call(
-        *rng(key=b'big', range_end=b'bih', sort_target=E.RangeRequest.VALUE)
+        *rng(key=b'big', range_end=b'bih', sort_target=pb.RangeRequest.VALUE)
     )
     TAP.equal(
         [len(kv.value) for kv in answer.kvs],
         [1000000] * 270,
         'Range returns 270 MB sorted by value',
     )
-    answer = client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'big', range_end=b'bih', prev_kv=True),
-        E.DeleteRangeResponse,
-    )
+    answer = client.delete(b'big', range_end=b'bih', prev_kv=True)
     TAP.equal(
         [len(kv.value) for kv in answer.prev_kvs],
         [1000000] * 270,

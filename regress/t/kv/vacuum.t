@@ -6,16 +6,14 @@ import glob
 import os
 
 import claviger
-from claviger import wait_until
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
+from claviger import Cluster, wait_until
 from claviger.storage import volumes
 from claviger.storage.volumes import MIB, run_bytes
 
 TAP = claviger.Tap()
 VALUE = 50000
 STAGES = 'compact-step', 'persist-vacuum-step', 'persist-before-checkpoint'
-POINTS = injection.Points([(point, 'hold') for point in STAGES])
+POINTS = claviger.Points([(point, 'hold') for point in STAGES])
 
 
 def start():

@@ -8,20 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 
 import claviger
-from claviger.client import watch
-from claviger.client.rpc import delete, put
-from claviger.client.watch import KV, E
+from claviger import pb
 
 TAP = claviger.Tap()
-NOPUT, NODELETE = E.WatchCreateRequest.NOPUT, E.WatchCreateRequest.NODELETE
+NOPUT, NODELETE = pb.WatchCreateRequest.NOPUT, pb.WatchCreateRequest.NODELETE
 
 
 def compact(client, revision):
-    client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=revision, physical=True),
-        E.CompactionResponse,
-    )
+    client.call('KV/Compact', revision=revision, physical=True)
 
 
 def events(answer):
@@ -31,7 +25,7 @@ def events(answer):
 
 
 def test_follow(server, client):
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     created = stream.create(key=b'foo')
     TAP.ok(
         created.created and created.watch_id == 0 and not created.canceled,
@@ -41,7 +35,7 @@ def test_follow(server, client):
         created.header.revision >= 1 and created.header.cluster_id != 0,
         'the response to a watch creation has a header',
     )
-    rev = put(client, b'foo', b'bar')
+    rev = client.put(b'foo', b'bar').header.revision
     answer = stream.get()
     TAP.equal(
         events(answer),
@@ -52,8 +46,8 @@ def test_follow(server, client):
         answer.header.revision >= rev and answer.watch_id == 0,
         'an event response has the watch ID and a current header revision',
     )
-    put(client, b'fop')
-    rev = delete(client, b'foo')
+    client.put(b'fop', b'v')
+    rev = client.delete(b'foo').header.revision
     answer = stream.get()
     TAP.equal(
         events(answer),
@@ -65,8 +59,8 @@ def test_follow(server, client):
         kv.create_revision == 0 and kv.version == 0,
         'a delete event has no create_revision and no version',
     )
-    stream.send(cancel_request=E.WatchCancelRequest(watch_id=77))
-    stream.send(cancel_request=E.WatchCancelRequest(watch_id=0))
+    stream.send(cancel_request=pb.WatchCancelRequest(watch_id=77))
+    stream.send(cancel_request=pb.WatchCancelRequest(watch_id=0))
     answer = stream.get()
     TAP.ok(
         answer.canceled
@@ -75,11 +69,11 @@ def test_follow(server, client):
         and not answer.created,
         'a cancel request is answered unless its watch ID is unknown',
     )
-    rev = put(client, b'foo')
+    rev = client.put(b'foo', b'v').header.revision
     # an event for the cancelled watch would arrive before the progress of a
     # later one
     answers = [stream.create(key=b'foo', start_revision=rev), stream.get()]
-    stream.send(progress_request=E.WatchProgressRequest())
+    stream.send(progress_request=pb.WatchProgressRequest())
     TAP.equal(
         [answer.watch_id for answer in answers + [stream.get()]],
         [1, 1, -1],
@@ -89,7 +83,7 @@ def test_follow(server, client):
 
 
 def test_many_on_a_stream(server, client):
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     TAP.equal(
         [
             stream.create(key=b'm').watch_id,
@@ -127,7 +121,7 @@ def test_many_on_a_stream(server, client):
         'a watch with a negative start revision is refused',
         str(refused),
     )
-    rev = put(client, b'm1')
+    rev = client.put(b'm1', b'v').header.revision
     got = sorted(
         (a.watch_id, a.events[0].kv.mod_revision)
         for a in (stream.get(), stream.get())
@@ -138,14 +132,11 @@ def test_many_on_a_stream(server, client):
         'each matching watch of a stream gets its own response',
     )
     rev = client.call(
-        KV + 'Txn',
-        E.TxnRequest(
-            success=[
-                E.RequestOp(request_put=E.PutRequest(key=k, value=b'x'))
-                for k in (b'm3', b'm4', b'm5')
-            ]
-        ),
-        E.TxnResponse,
+        'KV/Txn',
+        success=[
+            pb.RequestOp(request_put=pb.PutRequest(key=k, value=b'x'))
+            for k in (b'm3', b'm4', b'm5')
+        ],
     ).header.revision
     answer = stream.get()
     TAP.equal(
@@ -155,7 +146,7 @@ def test_many_on_a_stream(server, client):
     )
     stream.send()
     stream.half_close()
-    rev = put(client, b'm')
+    rev = client.put(b'm', b'v').header.revision
     TAP.equal(
         sorted(stream.get().watch_id for _ in range(2)),
         [0, 1],
@@ -165,11 +156,11 @@ def test_many_on_a_stream(server, client):
 
 
 def test_options(server, client):
-    stream = watch.Stream(client)
-    base = put(client, b'o', b'1')
-    put(client, b'o', b'2')
-    delete(client, b'o')
-    last = put(client, b'o', b'3')
+    stream = claviger.Stream(client)
+    base = client.put(b'o', b'1').header.revision
+    client.put(b'o', b'2')
+    client.delete(b'o')
+    last = client.put(b'o', b'3').header.revision
     stream.create(key=b'o', start_revision=base, prev_kv=True)
     answer = stream.get()
     TAP.equal(
@@ -192,7 +183,7 @@ def test_options(server, client):
     stream.create(key=b'o', start_revision=base, filters=[NODELETE, NOPUT])
     stream.create(key=b'o', start_revision=last + 3)
     for i in range(4):
-        put(client, b'o', b'f')
+        client.put(b'o', b'f')
     told = {}
     got = []
     while sum(told.values()) < 10:
@@ -216,16 +207,16 @@ def test_options(server, client):
     )
     stream.close()
     # the empty key means the lowest one; all keys
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     stream.create(key=b'', range_end=b'\0')
-    rev = put(client, b'\0', b'low')
+    rev = client.put(b'\0', b'low').header.revision
     TAP.equal(
         events(stream.get()),
         [(0, b'\0', rev, b'low')],
         'a watch on all keys receives an event for the lowest key',
     )
     stream.create(key=b'')
-    rev = put(client, b'\0', b'low')
+    rev = client.put(b'\0', b'low').header.revision
     TAP.equal(
         sorted(stream.get().watch_id for _ in range(2)),
         [0, 1],
@@ -235,10 +226,10 @@ def test_options(server, client):
 
 
 def test_compaction(server, client):
-    first = put(client, b'c', b'1')
+    first = client.put(b'c', b'1').header.revision
     for i in range(5):
-        last = put(client, b'c', b'x')
-    stream = watch.Stream(client)
+        last = client.put(b'c', b'x').header.revision
+    stream = claviger.Stream(client)
     stream.create(key=b'c')
     compact(client, last - 1)
     stream.create(key=b'c', start_revision=first)
@@ -260,7 +251,7 @@ def test_compaction(server, client):
         [(last - 1, 0), (last, last - 1)],
         'a watch can start at the compacted revision, whose event has no prev_kv',
     )
-    last = put(client, b'c', b'y')
+    last = client.put(b'c', b'y').header.revision
     TAP.equal(
         sorted(stream.get().watch_id for _ in range(2)),
         [0, 2],
@@ -274,15 +265,15 @@ def test_deletions_at_compaction(server, client):
     revision."""
 
     def told(**fields):
-        stream = watch.Stream(client)
+        stream = claviger.Stream(client)
         stream.create(**fields)
         got = events(stream.get())
         stream.close()
         return got
 
-    put(client, b'gone', b'old')
-    rev = delete(client, b'gone')
-    new = put(client, b'gone', b'new')
+    client.put(b'gone', b'old')
+    rev = client.delete(b'gone').header.revision
+    new = client.put(b'gone', b'new').header.revision
     want = [(1, b'gone', rev, b''), (0, b'gone', new, b'new')]
     compact(client, rev)
     TAP.equal(
@@ -296,9 +287,9 @@ def test_deletions_at_compaction(server, client):
         'a watch with prev_kv also receives the deletion at the compacted revision',
     )
     for name in (b'pre/1', b'pre/2', b'pre/3'):
-        put(client, name)
-    rev = delete(client, b'pre/', b'pre0')
-    last = put(client, b'pre/2', b'again')
+        client.put(name, b'v')
+    rev = client.delete(b'pre/', range_end=b'pre0').header.revision
+    last = client.put(b'pre/2', b'again').header.revision
     want = [(1, b'pre/%d' % i, rev, b'') for i in (1, 2, 3)] + [
         (0, b'pre/2', last, b'again')
     ]
@@ -327,12 +318,12 @@ def test_deletions_at_compaction(server, client):
 
 
 def test_progress(server, client):
-    stream = watch.Stream(client)
-    stream.send(progress_request=E.WatchProgressRequest())
+    stream = claviger.Stream(client)
+    stream.send(progress_request=pb.WatchProgressRequest())
     # another thread sends the request, so make sure that it does not arrive
     # together with the first watch
     refused = stream.create(key=b'n', range_end=b'm')
-    put(client, b'elsewhere')
+    client.put(b'elsewhere', b'v')
     TAP.ok(
         refused.canceled
         and stream.create(key=b'p').created
@@ -341,8 +332,8 @@ def test_progress(server, client):
     )
     bad = []
     for i in range(200):
-        rev = put(client, b'p' if i % 2 else b'elsewhere')
-        stream.send(progress_request=E.WatchProgressRequest())
+        rev = client.put(b'p' if i % 2 else b'elsewhere', b'v').header.revision
+        stream.send(progress_request=pb.WatchProgressRequest())
         seen = 0
         while True:
             answer = stream.get()
@@ -372,16 +363,16 @@ def test_progress(server, client):
 def test_progress_before_start(server, client):
     """A client resumes from the last progress, so that must not lie before the
     start of the watch."""
-    rev = put(client, b'elsewhere')
+    rev = client.put(b'elsewhere', b'v').header.revision
     # each stream has an ordinary watch, and one with a start near the current
     # revision, in either order
     streams = {}
     for start in (0, rev - 1, rev, rev + 1, rev + 2, 1 << 62):
         for order in ((1, 2), (2, 1)):
-            stream = streams[start, order] = watch.Stream(client)
+            stream = streams[start, order] = claviger.Stream(client)
             for id in order:
                 stream.send(
-                    create_request=E.WatchCreateRequest(
+                    create_request=pb.WatchCreateRequest(
                         key=b'quiet',
                         watch_id=id,
                         progress_notify=True,
@@ -392,7 +383,7 @@ def test_progress_before_start(server, client):
     def told(stream):
         """The IDs that get progress at rev: -1 on request, the others
         periodically."""
-        stream.send(progress_request=E.WatchProgressRequest())
+        stream.send(progress_request=pb.WatchProgressRequest())
         ids = []
         # two notifications of the ordinary watch enclose a whole period
         while ids.count(1) < 2:
@@ -413,7 +404,7 @@ def test_progress_before_start(server, client):
             'a watch gets progress if and only if the store has reached its start, '
             + when,
         )
-        rev = put(client, b'elsewhere')
+        rev = client.put(b'elsewhere', b'v').header.revision
     for stream in streams.values():
         stream.close()
 
@@ -422,19 +413,19 @@ def test_before_any_watch(server, _):
     """What a new connection asks before it has made a watch; kube-apiserver
     does so."""
     client = claviger.Client(server)
-    stream = watch.Stream(client)
-    stream.send(progress_request=E.WatchProgressRequest())
-    rev = put(client, b'early')
-    stream.send(cancel_request=E.WatchCancelRequest(watch_id=3))
-    stream.send(progress_request=E.WatchProgressRequest())
-    put(client, b'elsewhere')
+    stream = claviger.Stream(client)
+    stream.send(progress_request=pb.WatchProgressRequest())
+    rev = client.put(b'early', b'v').header.revision
+    stream.send(cancel_request=pb.WatchCancelRequest(watch_id=3))
+    stream.send(progress_request=pb.WatchProgressRequest())
+    client.put(b'elsewhere', b'v')
     TAP.ok(
         stream.create(key=b'n', range_end=b'm').canceled,
         'a new connection without watches ignores progress and cancel requests',
     )
-    stream.send(progress_request=E.WatchProgressRequest())
+    stream.send(progress_request=pb.WatchProgressRequest())
     assert stream.create(key=b'n', range_end=b'm').canceled
-    put(client, b'elsewhere')
+    client.put(b'elsewhere', b'v')
     TAP.ok(
         stream.create(key=b'early', start_revision=rev).created
         and events(stream.get()) == [(0, b'early', rev, b'v')],
@@ -473,25 +464,22 @@ def test_before_any_watch(server, _):
 
 
 def test_fragments(server, client):
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     for letter in (b'x', b'y'):
         rev = client.call(
-            KV + 'Txn',
-            E.TxnRequest(
-                success=[
-                    E.RequestOp(
-                        request_put=E.PutRequest(
-                            key=b'frag%d' % i, value=letter * 300000
-                        )
+            'KV/Txn',
+            success=[
+                pb.RequestOp(
+                    request_put=pb.PutRequest(
+                        key=b'frag%d' % i, value=letter * 300000
                     )
-                    for i in range(4)
-                ]
-            ),
-            E.TxnResponse,
+                )
+                for i in range(4)
+            ],
         ).header.revision
     base = rev
     for i in range(20):
-        put(client, b'frag%d' % i, b'y' * 300000)
+        client.put(b'frag%d' % i, b'y' * 300000)
     stream.create(
         key=b'frag',
         range_end=b'frah',
@@ -600,7 +588,7 @@ def main():
     test_deletions_at_compaction(server, client)
     # a stop cuts streams and does not wait for them
     client = claviger.Client(server)
-    stream = watch.Stream(client)
+    stream = claviger.Stream(client)
     stream.create(key=b'x')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.equal(

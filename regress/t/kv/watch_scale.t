@@ -7,10 +7,8 @@ import signal
 import time
 
 import claviger
-from claviger import wait_until
-from claviger.client import rawhttp2, watch
-from claviger.client.rpc import put
-from claviger.client.watch import KV, E
+from claviger import pb, wait_until
+from claviger.client import rawhttp2
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
@@ -33,9 +31,9 @@ def ranges(server):
 def test_many(server, client):
     before = claviger.backends(server)
     watcher = claviger.Client(server)
-    stream = watch.Stream(watcher)
+    stream = claviger.Stream(watcher)
     for i in range(MANY):
-        stream.send(create_request=E.WatchCreateRequest(key=b'many/%05d' % i))
+        stream.send(create_request=pb.WatchCreateRequest(key=b'many/%05d' % i))
     ids = [stream.get().watch_id for _ in range(MANY)]
     TAP.equal(
         ids, list(range(MANY)), '%d watches are created on one stream' % MANY
@@ -53,7 +51,7 @@ def test_many(server, client):
             '%d kB' % rss_kb(backend),
         )
     for i in range(0, MANY, 1000):
-        rev = put(client, b'many/%05d' % i)
+        rev = client.put(b'many/%05d' % i, b'v').header.revision
         answer = stream.get()
         if not TAP.ok(
             answer.watch_id == i and answer.events[0].kv.mod_revision == rev,
@@ -62,15 +60,15 @@ def test_many(server, client):
             break
     # all on one key, besides
     for i in range(1000):
-        stream.send(create_request=E.WatchCreateRequest(key=b'hot'))
+        stream.send(create_request=pb.WatchCreateRequest(key=b'hot'))
     for i in range(1000):
         stream.get()
-    rev = put(client, b'hot')
+    rev = client.put(b'hot', b'v').header.revision
     told = {stream.get().watch_id for _ in range(1000)}
     TAP.equal(
         len(told), 1000, 'a thousand watches on one key all receive the event'
     )
-    stream.send(progress_request=E.WatchProgressRequest())
+    stream.send(progress_request=pb.WatchProgressRequest())
     TAP.equal(
         stream.get().header.revision,
         rev,
@@ -93,7 +91,7 @@ def answers_of(wire):
     answers = []
     while len(data) >= 5 and len(data) >= 5 + int.from_bytes(data[1:5], 'big'):
         size = 5 + int.from_bytes(data[1:5], 'big')
-        answers.append(E.WatchResponse.FromString(data[5:size]))
+        answers.append(pb.WatchResponse.FromString(data[5:size]))
         data = data[size:]
     return answers
 
@@ -101,8 +99,8 @@ def answers_of(wire):
 def test_stalled(server, client):
     """One client that does not read its socket, one that reads and gives no
     window."""
-    create = E.WatchRequest(
-        create_request=E.WatchCreateRequest(key=b's/', range_end=b's0')
+    create = pb.WatchRequest(
+        create_request=pb.WatchCreateRequest(key=b's/', range_end=b's0')
     ).SerializeToString()
     stalled = [
         rawhttp2.Wire(server, receive_buffer=4096),
@@ -120,7 +118,7 @@ def test_stalled(server, client):
             read=False,
         )
     good_client = claviger.Client(server)
-    good = watch.Stream(good_client)
+    good = claviger.Stream(good_client)
     good.create(key=b's/', range_end=b's0')
     TAP.ok(
         wait_until(lambda: ranges(server) == 3, 20),
@@ -130,22 +128,17 @@ def test_stalled(server, client):
     kilobyte = b'x' * 1024
     for i in range(1000):
         client.call(
-            KV + 'Txn',
-            E.TxnRequest(
-                success=[
-                    E.RequestOp(
-                        request_put=E.PutRequest(
-                            key=b's/%d' % j, value=kilobyte
-                        )
-                    )
-                    for j in range(20)
-                ]
-            ),
-            E.TxnResponse,
+            'KV/Txn',
+            success=[
+                pb.RequestOp(
+                    request_put=pb.PutRequest(key=b's/%d' % j, value=kilobyte)
+                )
+                for j in range(20)
+            ],
         )
         if i % 100 == 0:
             stalled[1].receive(0.01)
-    last = put(client, b's/end')
+    last = client.put(b's/end', b'v').header.revision
     seen = 0
     end = time.time() + 60 * claviger.SLOW
     while seen < last and time.time() < end:
@@ -168,18 +161,14 @@ def test_stalled(server, client):
             str([rss_kb(wire.pid) for wire in stalled]),
         )
     start = time.time()
-    client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=last, physical=True),
-        E.CompactionResponse,
-    )
+    client.call('KV/Compact', revision=last, physical=True)
     TAP.ok(
         time.time() - start < 20 * claviger.SLOW,
         'a compaction does not wait for stalled watchers',
         '%.1f s' % (time.time() - start),
     )
     TAP.equal(
-        put(client, b's/end'),
+        client.put(b's/end', b'v').header.revision,
         last + 1,
         'puts succeed after a compaction beside stalled watchers',
     )
@@ -217,7 +206,7 @@ def test_stalled(server, client):
 def test_kill(server, client):
     before = claviger.backends(server)
     victim = claviger.Client(server)
-    stream = watch.Stream(victim)
+    stream = claviger.Stream(victim)
     for i in range(100):
         stream.create(key=b'kill/%d' % i, range_end=b'\0')
     TAP.ok(
@@ -237,7 +226,7 @@ def test_kill(server, client):
         str(ranges(server)),
     )
     TAP.ok(
-        put(client, b'kill/5') > 0,
+        client.put(b'kill/5', b'v').header.revision > 0,
         "other clients can write after a watcher's backend is killed",
     )
     stream.close()
@@ -251,7 +240,7 @@ def main():
         args=['--client-send-timeout', '10m', '--read-snapshot-max-age', '10m']
     ).start()
     client = claviger.Client(server)
-    put(client, b'begin')
+    client.put(b'begin', b'v')
     for test in (test_many, test_stalled, test_kill):
         test(server, client)
     client.close()

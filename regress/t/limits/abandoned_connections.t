@@ -27,15 +27,18 @@ TLS, PLAIN, BOTH, METRICS, TLS_METRICS, TLS_CONSOLE = (
 def start():
     """One handshake at a time, and no timer ends while the test runs."""
     certificate, key = AUTHORITY.issue('server')
-    server = console.Server(
-        [
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--max-handshakes=1',
             '--handshake-timeout=600000',
             '--read-snapshot-max-age=60s',
-        ]
+        ],
+        console=True,
     )
-    server.args[-1] += ',postgresqls://127.0.0.1:%d' % TLS_CONSOLE
     server.args += [
+        '--listen-console=postgresql://127.0.0.1:%d,unix://%s,postgresqls://127.0.0.1:%d'
+        % (server.console_port, server.socket_path, TLS_CONSOLE),
         '--cert-file=' + certificate,
         '--key-file=' + key,
         '--listen-client-urls='

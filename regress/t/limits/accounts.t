@@ -16,13 +16,15 @@ COUNTS = 'SELECT name, kind, listener, connections, console_connections, login_c
 
 metrics_port = claviger.free_port()
 # the grace period is a minute, so no unauthenticated connection is closed
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--max-connections=%d' % SLOTS,
         '--handshake-timeout=600000',
         '--memory-limit=256MiB',
         '--listen-metrics-urls=http://127.0.0.1:%d' % metrics_port,
-    ]
+    ],
+    console=True,
 ).start()
 scraper = HttpConn(server, 9, metrics_port).get('/livez')
 SCRAPER = '127.0.0.9 unauthenticated metrics 0 0 1'
@@ -175,7 +177,9 @@ def test_users():
 
 
 def test_memory_over_share():
-    small = console.Server(['--memory-limit=128MiB']).start()
+    small = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--memory-limit=128MiB'], console=True
+    ).start()
     session, uploads = console.Client(small), [
         HttpConn(small, 2) for _ in range(3)
     ]

@@ -110,7 +110,7 @@ def after_grace_period():
         'the oldest unauthenticated client of the busiest address is evicted, and no other',
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'closing an unauthenticated connection.*client: 127.0.0.2',
         'the log names the address of an unauthenticated client that is evicted',
     )
@@ -165,7 +165,7 @@ def stuck_backend():
         'root gets a slot even if the evicted backend does not exit',
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'killing process %d: it has not exited since its eviction' % pid,
         'the log says why that backend is killed',
     )
@@ -220,7 +220,7 @@ def user_limit():
         (
             claviger.metric(server, 'claviger_connections_refused_total'),
             'max_connections_per_user, client: user "alice"'
-            in claviger.log_since(server, 0),
+            in server.log_since(0),
         ),
         (2, True),
         'refusals by max_connections_per_user are counted and logged',
@@ -343,7 +343,7 @@ def by_address():
     )
     TAP.ok(
         wait_until(silent[0].is_readable)
-        and 'open files' not in claviger.log_since(server, 0),
+        and 'open files' not in server.log_since(0),
         'the oldest silent connection is closed before the descriptors run out',
     )
     close_all(server, known + balanced + anonymous + silent)

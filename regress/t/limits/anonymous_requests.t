@@ -4,14 +4,13 @@ nobody: a connection that makes no others keeps its slot only until another
 client needs it."""
 
 import claviger
-from claviger import b64, wait_until
+from claviger import b64, protos, wait_until
 from claviger.client import jsonclient
 from claviger.client.jsonclient import post
 from claviger.client.rawhttp2 import Wire
 
 TAP = claviger.Tap()
-P = claviger.load_protos()
-H = P['health']
+H = protos['health']
 TIMEOUT = 1
 
 
@@ -58,11 +57,7 @@ def main():
 
     checker, watcher = claviger.Client(server), claviger.Client(server)
     pages, user, login = [jsonclient.Connection(server) for _ in range(3)]
-    check = lambda: checker.call(
-        'grpc.health.v1.Health/Check',
-        H.HealthCheckRequest(),
-        H.HealthCheckResponse,
-    ).status
+    check = lambda: checker.call('grpc.health.v1.Health/Check').status
     watch = watcher.channel.unary_stream(
         '/grpc.health.v1.Health/Watch',
         request_serializer=lambda m: m.SerializeToString(),

@@ -5,8 +5,8 @@ still served (doc/design/limits.md)."""
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
+from claviger import Stream, pb
 from claviger.client import console
-from claviger.client.watch import AU, KV, E, Stream
 
 TAP = claviger.Tap()
 QUOTA = 1024000
@@ -17,26 +17,18 @@ MANY_ROLES = ', '.join('r%d' % i for i in range(8200))
 
 def log_in(server, name):
     client = claviger.Client(server)
-    request = E.AuthenticateRequest(name=name, password=name)
-    client.token = client.call(
-        AU + 'Authenticate', request, E.AuthenticateResponse
-    ).token
+    request = pb.AuthenticateRequest(name=name, password=name)
+    client.token = client.call('Auth/Authenticate', request).token
     return client
 
 
 def put(client, key):
-    client.call(KV + 'Put', E.PutRequest(key=key), E.PutResponse)
+    client.put(key)
 
 
 def grant_lease(client):
     """Returns the text of the error, or None."""
-    return claviger.text_of(
-        lambda: client.call(
-            'etcdserverpb.Lease/LeaseGrant',
-            E.LeaseGrantRequest(TTL=9000),
-            E.LeaseGrantResponse,
-        )
-    )
+    return claviger.text_of(lambda: client.call('Lease/LeaseGrant', TTL=9000))
 
 
 def test_large_revocation(server, admin):
@@ -106,7 +98,10 @@ def test_leaked_leases(server, admin):
 
 
 def main():
-    server = console.Server(['--quota-backend-bytes=%d' % QUOTA]).start()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--quota-backend-bytes=%d' % QUOTA],
+        console=True,
+    ).start()
     admin = console.Client(server, path=server.socket_path)
     admin.ask(
         "CREATE USER root PASSWORD 'root' IN ROLE root; CREATE ROLE app; GRANT READ ON PREFIX '/app/' TO app;"

@@ -8,21 +8,18 @@ import signal
 import time
 
 import claviger
-from claviger import metric, wait_until
-from claviger.client import rpc
-from claviger.client.rpc import grant
+from claviger import metric, pb, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import KV, E
 
 TAP = claviger.Tap()
 THROTTLED, PROPOSED = (
     'claviger_proposals_throttled_total',
     'claviger_proposals_total',
 )
-L = injection.P['v3lockpb']
+L = claviger.protos['v3lockpb']
 # the point ignores the error, and only reports that a backend has passed
 AWAITS_REPLY = ('backend-awaits-reply', 'error:1')
-POINTS = injection.Points(
+POINTS = claviger.Points(
     [
         ('apply-before-batch', 'hold'),
         ('lessor-before-revoke', 'hold'),
@@ -39,7 +36,7 @@ def start(*args):
     ).start()
     injection.set_up_auth(server)
     return [server] + [
-        claviger.Client(server, token=rpc.token_of(server, name, name))
+        claviger.Client(server, token=claviger.token_of(server, name, name))
         for name in ('root', 'alice')
     ]
 
@@ -51,25 +48,23 @@ def later(client, method, request):
 
 
 def count(client, prefix, revision=0):
-    request = E.RangeRequest(
+    request = pb.RangeRequest(
         key=prefix,
         range_end=prefix + b'\xff',
         count_only=True,
         revision=revision,
     )
-    return client.call(KV + 'Range', request, E.RangeResponse).count
+    return client.call('KV/Range', request).count
 
 
 def put_keys(client, prefix, n, lease=0):
     puts = [
-        E.RequestOp(
-            request_put=E.PutRequest(key=prefix + b'%d' % i, lease=lease)
+        pb.RequestOp(
+            request_put=pb.PutRequest(key=prefix + b'%d' % i, lease=lease)
         )
         for i in range(n)
     ]
-    return client.call(
-        KV + 'Txn', E.TxnRequest(success=puts), E.TxnResponse
-    ).header.revision
+    return client.call('KV/Txn', success=puts).header.revision
 
 
 def wakeups(pid):
@@ -110,7 +105,7 @@ def waiters_leave():
             later(
                 client,
                 'v3lockpb.Lock/Lock',
-                L.LockRequest(name=name, lease=grant(alice, 9000)),
+                L.LockRequest(name=name, lease=alice.grant_lease(9000)),
             )
             for _ in range(n)
         ]
@@ -126,19 +121,21 @@ def waiters_leave():
     # follows any that it has sent
     authenticator = claviger.auxiliary(server, 'authentica')
     os.kill(authenticator, signal.SIGSTOP)
-    assert wait_until(lambda: injection.is_stopped(authenticator))
+    assert wait_until(lambda: claviger.is_stopped(authenticator))
     put_keys(root, b'barrier', 1)
     hold = POINTS.arm('apply-before-batch', 'hold')
     proposed, throttled = metric(server, PROPOSED), metric(server, THROTTLED)
-    expensive = E.TxnRequest(
+    expensive = pb.TxnRequest(
         success=[
-            E.RequestOp(request_put=E.PutRequest(key=b'a')),
-            E.RequestOp(
-                request_range=E.RangeRequest(key=b'a-m', range_end=b'a-n')
+            pb.RequestOp(request_put=pb.PutRequest(key=b'a')),
+            pb.RequestOp(
+                request_range=pb.RangeRequest(key=b'a-m', range_end=b'a-n')
             ),
         ]
     )
-    alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
+    alice.calls = [
+        later(alice, 'etcdserverpb.KV/Txn', expensive) for _ in range(2)
+    ]
     TAP.ok(
         wait_until(
             lambda: metric(server, THROTTLED) > throttled
@@ -176,13 +173,13 @@ def expired_before_roots(nleases, nkeys):
     server, root, alice = start('--max-txn-ops=%d' % nkeys)
     hold = POINTS.arm('lessor-before-revoke', 'hold')
     for i in range(nleases):
-        put_keys(alice, b'a%d/' % i, nkeys, grant(alice, 1))
-    revision = put_keys(root, b'lock', 1, grant(root, 1))
+        put_keys(alice, b'a%d/' % i, nkeys, alice.grant_lease(1))
+    revision = put_keys(root, b'lock', 1, root.grant_lease(1))
     # the shortest lease has 2 s, and the lessor's next walk is due at most a
     # second after it was held
     expires_at = time.monotonic() + 2
     assert wait_until(
-        lambda: 'lessor-before-revoke fires' in claviger.log_since(server, 0)
+        lambda: 'lessor-before-revoke fires' in server.log_since(0)
     )
     due_at = max(expires_at, time.monotonic() + 1)
     wait_until(lambda: time.monotonic() > due_at)

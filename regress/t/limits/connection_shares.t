@@ -6,10 +6,9 @@ import re
 import ssl
 
 import claviger
-from claviger import wait_until
+from claviger import path, wait_until
 from claviger.client import rawgrpc
 from claviger.client.httpconn import HttpConn, enable_auth, readable
-from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 REFUSED = 'claviger: too many connections'
@@ -30,7 +29,7 @@ def closed(server):
     """(account, peer) of each connection that has lost its slot."""
     return re.findall(
         r'closing the connection of (\w+ "\S+") from (\S+): the \w+ exceeds its share of connections',
-        claviger.log_since(server, 0),
+        server.log_since(0),
     )
 
 
@@ -252,7 +251,7 @@ def test_addresses():
 
 
 def test_shared_certificate():
-    ca = claviger.make_certificates(claviger._tmp, 'shared')
+    ca = claviger.make_certificates(claviger.TMP, 'shared')
     server = start(4)
     enable_auth(server, 'bob', 'shared')
     server.stop()

@@ -9,8 +9,7 @@ import grpc
 import hpack
 
 import claviger
-from claviger import wait_until
-from claviger.auth import access
+from claviger import ROOT_PASSWORD, Cluster, pb, wait_until, write
 from claviger.client.httpconn import KEY, HttpConn, close_all, enable_auth
 from claviger.client.rawhttp2 import (
     ACK,
@@ -25,9 +24,6 @@ from claviger.client.rawhttp2 import (
     message,
     request_head,
 )
-from claviger.client.rpc import pb
-from claviger.harness.scratch import write
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 GRACE = 1
@@ -163,13 +159,7 @@ def test_one_server():
 
     client = claviger.Client(server, token=stale)
     TAP.like(
-        claviger.text_of(
-            lambda: client.call(
-                'etcdserverpb.KV/Put',
-                pb.PutRequest(key=b'a', value=LARGE),
-                pb.PutResponse,
-            )
-        ),
+        claviger.text_of(lambda: client.put(b'a', LARGE)),
         'invalid auth token',
         'gRPC: a large first request with a stale token is told that the token is invalid',
     )
@@ -223,7 +213,10 @@ def test_cluster():
         'local all password\nhost root all password\nhost all all naughty\n',
     )
     cluster = Cluster(
-        2, limits(4) + ['--hba-file=' + rules], kind=access.Member
+        2,
+        limits(4) + ['--hba-file=' + rules],
+        console=True,
+        points=[claviger.HOLD],
     ).start()
     leader = cluster.leader()
     (member,) = [one for one in cluster if one is not leader]
@@ -231,7 +224,7 @@ def test_cluster():
     cluster.enable_auth()
     member.get('k')
     of_module = GrpcUpload(member, 'naughty-token-of-bob')
-    held = member.points.arm(*access.HOLD)
+    held = member.points.arm(*claviger.HOLD)
     unapplied = GrpcUpload(member, leader.login('root', ROOT_PASSWORD))
     invalid = GrpcUpload(member, 'unknown.1')
     member.points.disarm(held)

@@ -6,11 +6,8 @@ nothing depends on the clock."""
 import os
 
 import claviger
-from claviger import error_of, metric, wait_until
-from claviger.client import rpc
-from claviger.client.rpc import get
+from claviger import error_of, metric, pb, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import KV, E
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
@@ -24,7 +21,7 @@ REQUESTS = 'claviger_requests_total'
 
 def later(client, method, request, response):
     call = client.channel.unary_unary(
-        '/' + KV + method,
+        '/' + 'etcdserverpb.KV/' + method,
         request_serializer=lambda m: m.SerializeToString(),
         response_deserializer=response.FromString,
     )
@@ -37,7 +34,7 @@ def later(client, method, request, response):
 
 def put_later(client, key):
     return later(
-        client, 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse
+        client, 'Put', pb.PutRequest(key=key, value=b'v'), pb.PutResponse
     )
 
 
@@ -47,20 +44,20 @@ def expensive_later(client, key):
     return later(
         client,
         'Txn',
-        E.TxnRequest(
+        pb.TxnRequest(
             success=[
-                E.RequestOp(request_put=E.PutRequest(key=key)),
-                E.RequestOp(
-                    request_range=E.RangeRequest(key=b'k', range_end=b'l')
+                pb.RequestOp(request_put=pb.PutRequest(key=key)),
+                pb.RequestOp(
+                    request_range=pb.RangeRequest(key=b'k', range_end=b'l')
                 ),
             ]
         ),
-        E.TxnResponse,
+        pb.TxnResponse,
     )
 
 
 def version(client, key):
-    return sum(kv.version for kv in get(client, key).kvs)
+    return sum(kv.version for kv in client.range(key).kvs)
 
 
 def revision(call):
@@ -70,17 +67,18 @@ def revision(call):
 def users_take_turns(server, points):
     """alice has many connections, and root has one."""
     injection.set_up_auth(server)
-    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
-    rpc.auth(
-        root,
-        'RoleGrantPermission',
-        name='r',
-        perm=injection.A.Permission(permType=0, key=b'k', range_end=b'l'),
+    root = claviger.Client(
+        server, token=claviger.token_of(server, 'root', 'root')
     )
-    token = rpc.token_of(server, 'alice', 'alice')
+    root.call(
+        'Auth/RoleGrantPermission',
+        name='r',
+        perm=claviger.authpb.Permission(permType=0, key=b'k', range_end=b'l'),
+    )
+    token = claviger.token_of(server, 'alice', 'alice')
     alices = [claviger.Client(server, token=token) for _ in range(EXPENSIVE)]
     for client in alices:
-        get(client, b'a')
+        client.range(b'a')
 
     def behind_alice(alices_calls, n_throttled, roots, count_arrivals):
         """How many of alice's operations are applied before one of root, which
@@ -113,11 +111,11 @@ def users_take_turns(server, points):
         'more connections give a user no larger share of expensive operations',
         str(n),
     )
-    large = E.PutRequest(key=b'a', value=b'v' * 1400000)
+    large = pb.PutRequest(key=b'a', value=b'v' * 1400000)
     # PROPOSED would also count the entries for the usage record
     n = behind_alice(
         lambda: [
-            later(client, 'Put', large, E.PutResponse) for client in alices * 2
+            later(client, 'Put', large, pb.PutResponse) for client in alices * 2
         ],
         5,
         put_later,
@@ -131,7 +129,7 @@ def users_take_turns(server, points):
 
 
 def main():
-    points = injection.Points([('apply-before-batch', 'hold')])
+    points = claviger.Points([('apply-before-batch', 'hold')])
     # requests wait for longer than any machine needs here
     server = claviger.Server(
         args=['--election-timeout=50000'] + claviger.CHEAP_LOGINS,
@@ -139,19 +137,16 @@ def main():
     ).start()
     greedy, other, honest = (claviger.Client(server) for _ in range(3))
     for client in (greedy, other, honest):
-        get(client, b'k')
+        client.range(b'k')
     greedy.call(
-        KV + 'Txn',
-        E.TxnRequest(
-            success=[
-                E.RequestOp(request_put=E.PutRequest(key=b'k%03d' % i))
-                for i in range(100)
-            ]
-        ),
-        E.TxnResponse,
+        'KV/Txn',
+        success=[
+            pb.RequestOp(request_put=pb.PutRequest(key=b'k%03d' % i))
+            for i in range(100)
+        ],
     )
     for i in range(100, KEYS):
-        rpc.put(greedy, b'k%03d' % i, b'v')
+        greedy.put(b'k%03d' % i, b'v')
 
     def reaches(name, n):
         return wait_until(lambda: metric(server, name) >= n)
@@ -218,8 +213,8 @@ def main():
     grow = later(
         greedy,
         'Put',
-        E.PutRequest(key=b'grows', value=b'v' * 1000000),
-        E.PutResponse,
+        pb.PutRequest(key=b'grows', value=b'v' * 1000000),
+        pb.PutResponse,
     )
     TAP.ok(
         reaches(PROPOSED, proposed + 1),
@@ -229,11 +224,12 @@ def main():
         later(
             greedy,
             'Txn',
-            E.TxnRequest(
-                success=[E.RequestOp(request_put=E.PutRequest(key=b'mine'))]
-                + [E.RequestOp(request_range=E.RangeRequest(key=b'grows'))] * 20
+            pb.TxnRequest(
+                success=[pb.RequestOp(request_put=pb.PutRequest(key=b'mine'))]
+                + [pb.RequestOp(request_range=pb.RangeRequest(key=b'grows'))]
+                * 20
             ),
-            E.TxnResponse,
+            pb.TxnResponse,
         )
         for _ in range(2)
     ]
@@ -253,7 +249,7 @@ def main():
     proposed = metric(server, PROPOSED)
     before = claviger.backends(server)
     leaving = claviger.Client(server)
-    get(leaving, b'k')
+    leaving.range(b'k')
     (backend,) = claviger.backends(server) - before
     throttled = metric(server, THROTTLED)
     calls = [expensive_later(leaving, b'left') for _ in range(EXPENSIVE)]
@@ -267,7 +263,7 @@ def main():
         'the backend of a client with throttled operations exits when it disconnects',
     )
     os.unlink(hold)
-    rpc.put(honest, b'after', b'v')
+    honest.put(b'after', b'v')
     TAP.equal(
         (metric(server, PROPOSED) - proposed, version(honest, b'left')),
         (2, 1),

@@ -14,19 +14,18 @@ import re
 import signal
 
 import claviger
-from claviger.client import rpc
 from claviger.faults import injection
 
 TAP = claviger.Tap()
 FLOOD = 20
 SECRET = os.urandom(16).hex().encode()
-KEY = os.path.join(claviger._tmp, 'secret')
+KEY = claviger.path('secret')
 with open(KEY, 'wb') as key_file:
     key_file.write(SECRET)
 # the point ignores the error, and only reports that a backend has sent its
 # request
 SENT = ('mailbox-sent', 'error:1')
-POINTS = injection.Points([SENT])
+POINTS = claviger.Points([SENT])
 SERVER = claviger.Server(
     [
         '--auth-token=jwt,sign-method=HS256,priv-key=' + KEY,
@@ -77,7 +76,7 @@ def refusals():
 
 
 injection.set_up_auth(SERVER)
-valid = rpc.token_of(SERVER, 'alice', 'alice')
+valid = claviger.token_of(SERVER, 'alice', 'alice')
 authenticator = claviger.auxiliary(SERVER, 'authentica')
 # the flood has the lower process slots
 flood = [Connection('127.0.0.1') for _ in range(FLOOD)]

@@ -6,8 +6,7 @@ import os
 import signal
 
 import claviger
-from claviger import error_of, private_kb, wait_until
-from claviger.faults.injection import KV, E
+from claviger import error_of, pb, private_kb, wait_until
 
 TAP = claviger.Tap()
 # beside the ring, which is not its own: the line, what is being read, and what
@@ -17,21 +16,17 @@ MEMORY_KB = 48 * 1024 * (4 if claviger.SANITIZER else 1)
 
 def put_later(client, key, value, timeout=120):
     call = client.channel.unary_unary(
-        '/' + KV + 'Put',
+        '/' + 'etcdserverpb.KV/' + 'Put',
         request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=E.PutResponse.FromString,
+        response_deserializer=pb.PutResponse.FromString,
     )
     return call.future(
-        E.PutRequest(key=key, value=value), timeout=timeout * claviger.SLOW
+        pb.PutRequest(key=key, value=value), timeout=timeout * claviger.SLOW
     )
 
 
 def get(client, serializable=False, **fields):
-    return client.call(
-        KV + 'Range',
-        E.RangeRequest(serializable=serializable, **fields),
-        E.RangeResponse,
-    )
+    return client.call('KV/Range', serializable=serializable, **fields)
 
 
 def put_at_once(server, name, n, size):

@@ -5,11 +5,9 @@ import os
 import re
 
 import claviger
-from claviger import text_of
+from claviger import ROOT_PASSWORD, Cluster, pb, text_of
 from claviger.client import console
-from claviger.client.rpc import pb
 from claviger.server import reporters
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'

@@ -4,8 +4,8 @@ are logged when they act."""
 import time
 
 import claviger
-from claviger import wait_until
-from claviger.client import rawgrpc, rpc
+from claviger import pb, wait_until
+from claviger.client import rawgrpc
 from claviger.client.rawhttp2 import (
     END_HEADERS,
     HEADERS,
@@ -20,16 +20,14 @@ from claviger.client.rawhttp2 import (
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-E = claviger.load_protos()['etcdserverpb']
-WATCH = E.WatchRequest(
-    create_request=E.WatchCreateRequest(key=b'a')
+WATCH = pb.WatchRequest(
+    create_request=pb.WatchCreateRequest(key=b'a')
 ).SerializeToString()
 
 
 def is_logged(server, setting):
     return wait_until(
-        lambda: '(limit: %s, client: 127.0.0.1' % setting
-        in claviger.log_since(server, 0)
+        lambda: '(limit: %s, client: 127.0.0.1' % setting in server.log_since(0)
     )
 
 
@@ -42,7 +40,7 @@ def begin(server, data):
 
 def test_first_request():
     hold = ('persist-before-checkpoint', 'hold')
-    points = injection.Points([hold])
+    points = claviger.Points([hold])
     server = claviger.Server(
         ['--first-request-timeout=1s'], env=points.env()
     ).start()
@@ -81,9 +79,7 @@ def test_first_request():
 def test_streams():
     server = claviger.Server().start()
     client = claviger.Client(server)
-    put = lambda: client.call(
-        'etcdserverpb.KV/Put', E.PutRequest(key=b'a'), E.PutResponse
-    )
+    put = lambda: client.put(b'a')
     put()
     backends = claviger.backends(server)
     watch = client.channel.unary_stream('/etcdserverpb.Watch/Watch')
@@ -96,13 +92,13 @@ def test_streams():
         )
         == len(streams)
         or reads.append(
-            read.future(E.RangeRequest(key=b'a').SerializeToString())
+            read.future(pb.RangeRequest(key=b'a').SerializeToString())
         )
     )
     next(streams[-1])
     put()
     TAP.ok(
-        E.WatchResponse.FromString(next(streams[-1])).events,
+        pb.WatchResponse.FromString(next(streams[-1])).events,
         'the last of 5500 watch streams sees a put of its connection',
     )
     for stream in streams:
@@ -114,7 +110,7 @@ def test_streams():
         'a connection survives the cancellation of 5500 watch streams',
     )
     TAP.unlike(
-        claviger.log_since(server, 0),
+        server.log_since(0),
         'limit: fixed',
         'cancelling 5500 watch streams is not logged as a flood',
     )
@@ -133,7 +129,7 @@ def test_paused_watcher():
     watch.next()
     client = claviger.Client(server)
     for _ in range(3):
-        rpc.put(client, b'a', bytes(1 << 20))
+        client.put(b'a', bytes(1 << 20))
     read = rawgrpc.Call(
         rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', key=b'a'
     )
@@ -160,10 +156,10 @@ def test_logins():
     client = claviger.Client(server)
     login = client.channel.unary_unary(
         '/etcdserverpb.Auth/Authenticate',
-        E.AuthenticateRequest.SerializeToString,
+        pb.AuthenticateRequest.SerializeToString,
     )
     calls = [
-        login.future(E.AuthenticateRequest(name='root', password='root'))
+        login.future(pb.AuthenticateRequest(name='root', password='root'))
         for _ in range(30)
     ]
     TAP.equal(
@@ -171,11 +167,10 @@ def test_logins():
         {None},
         'the logins of one connection take one place in the queue',
     )
-    root = client.with_token(rpc.token_of(server, 'root', 'root'))
+    root = client.with_token(claviger.token_of(server, 'root', 'root'))
     TAP.equal(
         [
-            claviger.error_of(lambda: rpc.put(root, b'/big', bytes(size)))
-            is None
+            claviger.error_of(lambda: root.put(b'/big', bytes(size))) is None
             for size in (1572828, 1572864)
         ],
         [True, False],
@@ -208,7 +203,7 @@ def test_fixed_limit():
         'the log names max_concurrent_streams as the limit',
     )
     TAP.ok(
-        claviger.log_since(server, 0).count('(limit: ')
+        server.log_since(0).count('(limit: ')
         <= 1 + (time.monotonic() - began) / 9,
         'a limit is logged only once in ten seconds for all connections',
     )

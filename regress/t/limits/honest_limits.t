@@ -17,12 +17,13 @@ import time
 import grpc
 
 import claviger
+from claviger import pb
 from claviger.client import rawgrpc
 from claviger.client.rawhttp2 import PING, WINDOW, frame
+from claviger.client.rpc import RPCS
 from claviger.server import etcd
 
 TAP = claviger.Tap()
-E = claviger.load_protos()['etcdserverpb']
 MB = 1 << 20
 ALL = {'key': b'k', 'range_end': b'l'}
 CASES = []
@@ -40,7 +41,7 @@ class Client(claviger.Client):
     def begin(self, method, **fields):
         """The future of a unary call, or the responses of a stream."""
         path = method if '.' in method else 'etcdserverpb.' + method
-        rpc = rawgrpc.RPCS[path]
+        rpc = RPCS[path]
         codec = (
             '/' + path,
             rpc.request.SerializeToString,
@@ -327,13 +328,13 @@ def watch_streams_3000_as_first_requests(server, client):
 @case()
 def watches_110000_on_one_stream(server, client):
     requests = (
-        E.WatchRequest(create_request={'key': b'k%d' % i})
+        pb.WatchRequest(create_request={'key': b'k%d' % i})
         for i in range(110000)
     )
     responses = client.channel.stream_stream(
         '/etcdserverpb.Watch/Watch',
-        E.WatchRequest.SerializeToString,
-        E.WatchResponse.FromString,
+        pb.WatchRequest.SerializeToString,
+        pb.WatchResponse.FromString,
     )(requests, 400)
     assert not any(next(responses).canceled for _ in range(110000))
     client.do('KV/Put', key=b'k109999')
@@ -494,9 +495,7 @@ def attempt(use, server):
     ) as error:
         failure = repr(error)
     lines = [
-        line
-        for line in claviger.log_since(server, 0).splitlines()
-        if '(limit: ' in line
+        line for line in server.log_since(0).splitlines() if '(limit: ' in line
     ]
     server.kill9()
     client.close()
@@ -519,7 +518,7 @@ def main():
             [
                 pools[waits].submit(attempt, use, server)
                 for server in (
-                    etcd.EtcdServer(args),
+                    etcd.Etcd(args),
                     claviger.Server(
                         args + claviger.CHEAP_LOGINS + ['--listen-console=']
                     ),

@@ -13,7 +13,6 @@ import grpc
 import claviger
 from claviger import error_of
 from claviger.client import rawgrpc
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 GIB = 1 << 30
@@ -22,9 +21,8 @@ ALL = dict(key=b'k', range_end=b'l')
 JSON_ALL = {name: claviger.b64(key) for name, key in ALL.items()}
 
 
-class Member(cluster.Member):
-    # a busy machine needs long to build such responses
-    DEFAULTS = ['--read-snapshot-max-age=120s', '--client-send-timeout=10m']
+# a busy machine needs long to build such responses
+DEFAULTS = ['--read-snapshot-max-age=120s', '--client-send-timeout=10m']
 
 
 def available_bytes():
@@ -116,11 +114,11 @@ def with_little_memory(server):
 
 
 def main():
-    server = cluster.Cluster(1, kind=Member)[0]
+    server = claviger.Cluster(1, defaults=DEFAULTS)[0]
     server.args += ['--memory-limit=%d' % (12 * GIB)]
     server.start()
     for n in range(KEYS):
-        server.call('KV/Put', key=b'k%04d' % n, value=VALUE)
+        server.put(b'k%04d' % n, VALUE)
     with_enough_memory(server)
     server.stop()
     server.args[-1] = '--memory-limit=%d' % (2 * GIB)

@@ -49,21 +49,21 @@ def start(*args, **env):
     return claviger.Server(
         args=[
             '--cert-file',
-            claviger._tmp + '/server.crt',
+            claviger.path('server.crt'),
             '--key-file',
-            claviger._tmp + '/server.key',
+            claviger.path('server.key'),
             '--backend-sandbox=false',
             '--first-request-timeout=0',
             *args,
         ],
         env=env,
-        tls=True,
+        scheme='https',
     ).start()
 
 
 def renew(server):
     """A reload that replaces the TLS context."""
-    os.utime(claviger._tmp + '/server.crt')
+    os.utime(claviger.path('server.crt'))
     claviger.reload(server)
 
 
@@ -190,7 +190,7 @@ def test_changed_cas():
             return False
 
     trusted, original = (
-        pathlib.Path(claviger._tmp, 'trusted.crt'),
+        pathlib.Path(claviger.TMP, 'trusted.crt'),
         pathlib.Path(ca).read_text(),
     )
 
@@ -226,10 +226,10 @@ def test_changed_cas():
 if claviger.BUILDDIR.endswith('san'):
     print('1..0 # SKIP sanitizers have their own heap')
     sys.exit(0)
-ca = claviger.make_certificates(claviger._tmp, 'client')
+ca = claviger.make_certificates(claviger.TMP, 'client')
 context = ssl.create_default_context(cafile=ca)
 context.load_cert_chain(
-    claviger._tmp + '/client.crt', claviger._tmp + '/client.key'
+    claviger.path('client.crt'), claviger.path('client.key')
 )
 test_filling()
 test_reloads()

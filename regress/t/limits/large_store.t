@@ -21,7 +21,6 @@ import time
 
 import claviger
 from claviger.client import console, rawgrpc
-from claviger.server import cluster
 from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
@@ -32,11 +31,10 @@ NOVERWRITES = 200000
 TIMEOUT = 1800
 
 
-class Member(cluster.Member):
-    DEFAULTS = [
-        '--quota-backend-bytes=%d' % ((1 << 30) + 2 * NKEYS * VALUE_BYTES),
-        '--auth-token-ttl=36000',
-    ]
+DEFAULTS = [
+    '--quota-backend-bytes=%d' % ((1 << 30) + 2 * NKEYS * VALUE_BYTES),
+    '--auth-token-ttl=36000',
+]
 
 
 def key(n):
@@ -47,12 +45,12 @@ def key(n):
 def bench(*args):
     subprocess.run(
         [
-            claviger.BINDIR + '/clav_bench',
+            claviger.program('clav_bench'),
             '-q',
             '-e',
             SERVER.url,
             '-u',
-            'root:' + cluster.ROOT_PASSWORD,
+            'root:' + claviger.ROOT_PASSWORD,
             *map(str, ('-k', NKEYS, '-v', VALUE_BYTES) + args),
         ],
         check=True,
@@ -75,7 +73,7 @@ def call_many(method, n, fields_of):
 
 def ask(statement):
     with contextlib.closing(
-        console.Client(SERVER, password=cluster.ROOT_PASSWORD)
+        console.Client(SERVER, password=claviger.ROOT_PASSWORD)
     ) as client:
         return client.ask(statement)
 
@@ -122,7 +120,7 @@ def phase(name, work):
 def compact():
     SERVER.call(
         'KV/Compact',
-        TIMEOUT,
+        timeout=TIMEOUT,
         revision=SERVER.put('bench/probe', '').header.revision,
         physical=True,
     )
@@ -131,7 +129,7 @@ def compact():
 def delete_most():
     """Some rows of each run stay alive, so a vacuum has to move them."""
     for n in range(0, NKEYS, 1000):
-        SERVER.call('KV/DeleteRange', key=key(n), range_end=key(n + 800))
+        SERVER.delete(key(n), range_end=key(n + 800))
 
 
 def has_shrunk():
@@ -142,7 +140,7 @@ def state():
     """The running count of the limit is compared with the full count of the
     next start."""
     return (
-        SERVER.call('Maintenance/HashKV', TIMEOUT).hash,
+        SERVER.call('Maintenance/HashKV', timeout=TIMEOUT).hash,
         ask('SELECT used_bytes FROM prefix_limits'),
         len(SERVER.call('Lease/LeaseLeases').leases),
         sum(
@@ -180,7 +178,7 @@ def check_restart(when):
     )
 
 
-SERVER = cluster.Cluster(1, kind=Member)[0]
+SERVER = claviger.Cluster(1, defaults=DEFAULTS)[0]
 SERVER.console_port = claviger.free_port()
 SERVER.args += [
     '--listen-console=postgresql://127.0.0.1:%d' % SERVER.console_port,
@@ -206,7 +204,10 @@ phase(
     ),
 )
 phase('compacting the overwrites', compact)
-phase('defragmenting', lambda: SERVER.call('Maintenance/Defragment', TIMEOUT))
+phase(
+    'defragmenting',
+    lambda: SERVER.call('Maintenance/Defragment', timeout=TIMEOUT),
+)
 TAP.ok(
     volumes.run_bytes(SERVER) < NKEYS * (VALUE_BYTES + 100),
     'after a defragmentation, the runs are about as large as the data',

@@ -11,11 +11,9 @@ import time
 import grpc
 
 import claviger
+from claviger import pb
 from claviger.client.rawhttp2 import END_STREAM, HEADERS, Wire, setting, unary
-from claviger.client.rpc import auth
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 SLOW = claviger.SLOW
 MB = 1024 * 1024
@@ -28,7 +26,7 @@ SERVER = claviger.Server(['--auth-hash-queue', str(QUEUE)] + COST).start()
 
 def types_of(method):
     name = method if method.startswith('Auth') else 'Auth' + method
-    return getattr(E, name + 'Request'), getattr(E, name + 'Response')
+    return getattr(pb, name + 'Request'), getattr(pb, name + 'Response')
 
 
 def auth_message(method, **fields):
@@ -36,16 +34,16 @@ def auth_message(method, **fields):
 
 
 def login(client, name='alice', password='right'):
-    return auth(client, 'Authenticate', name=name, password=password)
+    return client.call('Auth/Authenticate', name=name, password=password)
 
 
 def prepare(server):
     client = claviger.Client(server)
     for user in ('root', 'alice'):
-        auth(client, 'UserAdd', name=user, password='right')
-    auth(client, 'RoleAdd', name='root')
-    auth(client, 'UserGrantRole', user='root', role='root')
-    auth(client, 'AuthEnable')
+        client.call('Auth/UserAdd', name=user, password='right')
+    client.call('Auth/RoleAdd', name='root')
+    client.call('Auth/UserGrantRole', user='root', role='root')
+    client.call('Auth/AuthEnable')
     client.close()
 
 
@@ -227,7 +225,7 @@ def run_bloated():
             < (16 if not claviger.SANITIZER else 400) * MB,
             'a backend stays small with %d queued logins that have %s (%.0f MB)'
             % (flood.sent, name, flood.wire.peak / MB),
-            claviger.log_since(server, 0)[-1000:],
+            server.log_since(0)[-1000:],
         )
         flood.wire.close()
     TAP.equal(

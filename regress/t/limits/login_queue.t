@@ -16,7 +16,7 @@ from claviger.faults import injection
 TAP = claviger.Tap()
 QUEUE = 16
 HOLD = ('hash-taken', 'hold')
-POINTS = injection.Points([HOLD])
+POINTS = claviger.Points([HOLD])
 SERVER = claviger.Server(
     [
         '--auth-hash-slots=1',

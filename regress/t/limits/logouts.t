@@ -4,11 +4,9 @@ import hashlib
 import os
 
 import claviger
-from claviger.auth import access
+from claviger import Cluster, write
 from claviger.auth.access import BAD_TOKEN, reads
 from claviger.client import web
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 FULL = (200, '54000')
@@ -17,23 +15,17 @@ BOB = [os.urandom(16).hex() for _ in range(257)]
 STRANGERS = [os.urandom(16).hex() for _ in range(1500)]
 
 
-class Member(access.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.web_port = claviger.free_port()
-        self.args += ['--listen-web=http://127.0.0.1:%d' % self.web_port]
-
-    def log_out(self, tokens):
-        """Yields None or the error for each token."""
-        client = web.Client(self.web_port)
-        for client.token in tokens:
-            yield client.refusal('LOGOUT')
-        client.close()
+def log_out(member, tokens):
+    """Yields None or the error for each token."""
+    client = web.Client(member.web_port)
+    for client.token in tokens:
+        yield client.refusal('LOGOUT')
+    client.close()
 
 
 def test_opaque_tokens(member):
     TAP.equal(
-        list(member.log_out(BOB)),
+        list(log_out(member, BOB)),
         [None] * len(BOB),
         'a user can log out hundreds of opaque tokens',
     )
@@ -61,7 +53,7 @@ def test_epochs(member):
     token = member.login('ann', 'ann')
     TAP.equal(
         (
-            key_requests_after(member, lambda: list(member.log_out([token]))),
+            key_requests_after(member, lambda: list(log_out(member, [token]))),
             reads([member], token),
         ),
         (0, [BAD_TOKEN]),
@@ -77,7 +69,7 @@ def test_epochs(member):
 
 def test_names_without_end(member):
     TAP.ok(
-        FULL in member.log_out(STRANGERS),
+        FULL in log_out(member, STRANGERS),
         'logouts of ever new names of a module stop at a share of the memory',
     )
     TAP.like(
@@ -87,13 +79,13 @@ def test_names_without_end(member):
     )
     member.put('k', 'later')
     TAP.equal(
-        list(member.log_out([member.login('ann', 'ann')])),
+        list(log_out(member, [member.login('ann', 'ann')])),
         [None],
         'a stored user can log out when that share is used up',
     )
     member.args.remove('--shared-memory-size=8MB')
     TAP.equal(
-        list(member.restart().log_out(STRANGERS[-1:])),
+        list(log_out(member.restart(), STRANGERS[-1:])),
         [None],
         'with more memory, a new name can log out again',
     )
@@ -117,7 +109,10 @@ def main():
         % (write('users', ''), tokens),
     )
     cluster = Cluster(
-        1, kind=Member, args=['--hba-file=' + hba, '--shared-memory-size=8MB']
+        1,
+        console=True,
+        web=True,
+        args=['--hba-file=' + hba, '--shared-memory-size=8MB'],
     ).start()
     cluster.enable_auth()
     cluster[0].add_user('ann', 'clav_console')

@@ -19,11 +19,10 @@ import grpc
 
 import claviger
 from claviger import error_of, wait_until
-from claviger.client import console, jsonclient, rawgrpc, rpc
+from claviger.client import console, jsonclient, rawgrpc
 from claviger.client.rpc import padded_txn
 from claviger.faults import cgroup
 from claviger.faults.cgroup import MIB
-from claviger.server import cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
@@ -38,15 +37,13 @@ METRICS = types.SimpleNamespace(
 )
 
 
-class Member(cluster.Member):
-    # requests wait for memory until their timeout, which follows from this
-    # setting
-    DEFAULTS = [
-        '--election-timeout=30000',
-        '--heartbeat-interval=1000',
-        '--backend-nice=0',
-        '--client-send-timeout=10m',
-    ]
+# requests wait for memory until their timeout, which follows from this setting
+DEFAULTS = [
+    '--election-timeout=30000',
+    '--heartbeat-interval=1000',
+    '--backend-nice=0',
+    '--client-send-timeout=10m',
+]
 
 
 def metric(name):
@@ -105,12 +102,12 @@ def in_parallel(n, method, **fields):
     """Count the errors (None: success) of a call on each of n connections."""
     clients = [claviger.Client(SERVER) for _ in range(n)]
     for client in clients:
-        rpc.call(client, 'KV/Range', key=b'k')
+        client.range(b'k')
     with concurrent.futures.ThreadPoolExecutor(n) as pool:
         errors = collections.Counter(
             pool.map(
                 lambda client: final_error(
-                    lambda: rpc.call(client, method, **fields)
+                    lambda: client.call(method, **fields)
                 ),
                 clients,
             )
@@ -160,15 +157,9 @@ def connections_then_data():
         (error, len(held)),
     )
     late = claviger.Client(SERVER)
-    watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
     TAP.equal(
         error_of(
-            lambda: late.first(
-                'etcdserverpb.Watch/Watch',
-                watch.request(create_request=dict(key=b'w')),
-                watch.response,
-                True,
-            )
+            lambda: late.first('Watch/Watch', create_request=dict(key=b'w'))
         ),
         (grpc.StatusCode.UNAVAILABLE, error),
         'a watch refused for lack of memory gets the retryable status UNAVAILABLE',
@@ -201,10 +192,7 @@ def connections_then_data():
         'claviger_max_connections drops when data takes the memory',
     )
     TAP.ok(
-        wait_until(
-            lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k'))
-            is None
-        ),
+        wait_until(lambda: error_of(lambda: SERVER.delete(b'k')) is None),
         'a key can be deleted when the memory is full',
     )
     TAP.equal(
@@ -274,7 +262,7 @@ def amplified_requests():
         'a transaction that copies many large values with ignore_value is refused',
     )
     TAP.like(
-        claviger.log_since(SERVER, 0),
+        SERVER.log_since(0),
         r'with ignore_value \(limit: memory_limit',
         'the log names ignore_value as the cause of a refusal by memory_limit',
     )
@@ -381,7 +369,7 @@ def previous_values():
     for key in keys:
         revision = SERVER.put(key, VALUE).header.revision
     for key in keys:
-        SERVER.call('KV/DeleteRange', key=key)
+        SERVER.delete(key)
     connection, events = rawgrpc.Connection(SERVER.port), []
     watch = rawgrpc.Call(
         connection,
@@ -488,7 +476,7 @@ def unread_responses():
         return set(
             re.findall(
                 r'closing the connection of address "(.*?)".*share of (\w+)',
-                claviger.log_since(SERVER, position),
+                SERVER.log_since(position),
             )
         )
 
@@ -539,10 +527,8 @@ def idle_probes():
 def recovery():
     # what remains lies in every extent of the store
     for n in range(0, 300, 10):
-        revision = SERVER.call(
-            'KV/DeleteRange',
-            key=b'/%04d' % (n + 1),
-            range_end=b'/%04d' % (n + 10),
+        revision = SERVER.delete(
+            b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)
         ).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(
@@ -615,7 +601,7 @@ def pending_connections():
     close(held)
 
 
-SERVER = cluster.Cluster(1, kind=Member)[0]
+SERVER = claviger.Cluster(1, defaults=DEFAULTS)[0]
 SERVER.console_port = claviger.free_port()
 SERVER.args += [
     '--listen-console=postgresql://127.0.0.1:%d' % SERVER.console_port,

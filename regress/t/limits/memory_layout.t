@@ -8,7 +8,6 @@ import os
 import re
 
 import claviger
-from claviger.client import rpc
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
@@ -60,8 +59,8 @@ def kernel_collapses():
 
 def huge_kb_of_reader(server):
     client = claviger.Client(server)
-    rpc.put(client, b'k', b'v')
-    assert rpc.get(client, b'k').count == 1
+    client.put(b'k', b'v')
+    assert client.range(b'k').count == 1
     kb = sum(map(huge_kb, claviger.backends(server)))
     client.close()
     claviger.wait_until(lambda: not claviger.backends(server))
@@ -83,16 +82,15 @@ class Store:
     def put(self, numbers, nbytes):
         for n in numbers:
             self.values[n] = os.urandom(100) * (nbytes // 100)
-            rpc.put(self.client, b'/%03d' % n, self.values[n])
+            self.client.put(b'/%03d' % n, self.values[n])
 
     def remove(self, numbers):
         for n in numbers:
             del self.values[n]
-            rpc.delete(self.client, b'/%03d' % n)
-        rpc.call(
-            self.client,
+            self.client.delete(b'/%03d' % n)
+        self.client.call(
             'KV/Compact',
-            revision=rpc.put(self.client, b'k'),
+            revision=self.client.put(b'k', b'v').header.revision,
             physical=True,
         )
 
@@ -112,7 +110,7 @@ class Store:
 
     def small_kb(self):
         """What the backend maps in small pages after it has visited every key."""
-        rpc.get(self.client, keys_only=True, **ALL)
+        self.client.range(keys_only=True, **ALL)
         return self.mapped_kb(*claviger.backends(self.server))[1]
 
     def check_huge(self, name):
@@ -124,7 +122,7 @@ class Store:
 
     def has_its_values(self):
         return all(
-            rpc.get(self.client, b'/%03d' % n).kvs[0].value == value
+            self.client.range(b'/%03d' % n).kvs[0].value == value
             for n, value in self.values.items()
         )
 
@@ -194,7 +192,7 @@ def log_without_huge_pages(*args):
     )
     client = claviger.Client(server.start())
     for n in range(8):
-        rpc.put(client, b'/%d' % n, bytes(900000))
+        client.put(b'/%d' % n, bytes(900000))
     client.close()
     server.stop()
     return open(server.log).read()

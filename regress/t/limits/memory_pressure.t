@@ -27,11 +27,10 @@ import grpc
 
 import claviger
 from claviger import wait_until
-from claviger.client import console, rawgrpc, rpc, socketflood
+from claviger.client import console, rawgrpc, socketflood
 from claviger.client.rpc import padded_txn
 from claviger.faults import cgroup
 from claviger.faults.cgroup import MIB
-from claviger.server import cluster
 from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
@@ -39,8 +38,7 @@ ALL = dict(key=b'/', range_end=b'0')
 NO_SPACE = 'database space exceeded'
 
 
-class Member(cluster.Member):
-    DEFAULTS = ['--auth-token-ttl=36000']
+DEFAULTS = ['--auth-token-ttl=36000']
 
 
 def attempt(work):
@@ -84,12 +82,12 @@ def unplanned_deaths(log):
     ]
 
 
-class Trial(cluster.Cluster):
+class Trial(claviger.Cluster):
     """The first member gets the pressure from clients, and the last one has to
     catch up."""
 
     def __init__(self, mib):
-        super().__init__(peer_tls=True, kind=Member)
+        super().__init__(peer_tls=True, defaults=DEFAULTS)
         self.mib = mib
         # a full server of 128 MiB has 12 slots, and the test itself needs some
         # of them
@@ -154,7 +152,7 @@ class Trial(cluster.Cluster):
         client = claviger.Client(self[member], token=self.tokens[0])
         try:
             for _ in range(n):
-                rpc.call(client, method, **fields)
+                client.call(method, **fields)
         finally:
             client.close()
 
@@ -332,7 +330,7 @@ class Trial(cluster.Cluster):
 
     def queries(self):
         def sort(_):
-            client = console.Client(self[0], password=cluster.ROOT_PASSWORD)
+            client = console.Client(self[0], password=claviger.ROOT_PASSWORD)
             try:
                 client.ask(
                     'SELECT length(value) FROM keys ORDER BY value, key DESC'
@@ -385,9 +383,8 @@ class Trial(cluster.Cluster):
         indexes = [0, self.wait_applied(seconds=300)]
         open(hold, 'w').close()
         position = os.path.getsize(member.log)
-        is_held = (
-            lambda: 'persist-before-checkpoint fires'
-            in claviger.log_since(member, position)
+        is_held = lambda: 'persist-before-checkpoint fires' in member.log_since(
+            position
         )
         while (not is_held() or indexes[-1] > indexes[-2]) and len(
             indexes
@@ -403,12 +400,12 @@ class Trial(cluster.Cluster):
 
     def tiny_entries(self):
         """Transactions whose comparison fails."""
-        claviger.run(
-            claviger.BINDIR + '/clav_bench',
+        claviger.tool(
+            'clav_bench',
             '-e',
             self[1].url,
             '-u',
-            'root:' + cluster.ROOT_PASSWORD,
+            'root:' + claviger.ROOT_PASSWORD,
             '-o',
             'cas',
             '-v',
@@ -429,14 +426,12 @@ class Trial(cluster.Cluster):
     def thin_out(self, nkeys, percent):
         """Delete so many of each 100 keys, and compact."""
         for n in range(0, nkeys, 100):
-            self[1].call(
-                'KV/DeleteRange',
-                key=b'/data/%010d' % n,
-                range_end=b'/data/%010d' % (n + percent),
+            self[1].delete(
+                b'/data/%010d' % n, range_end=b'/data/%010d' % (n + percent)
             )
         self[1].call(
             'KV/Compact',
-            300,
+            timeout=300,
             revision=self[1].status().header.revision,
             physical=True,
         )
@@ -451,7 +446,7 @@ class Trial(cluster.Cluster):
         )
         self.thin_out(nkeys, 65)
         for member in self:
-            member.call('Maintenance/Defragment', 300)
+            member.call('Maintenance/Defragment', timeout=300)
 
     def together(self):
         """All kinds at once, until the store is full."""

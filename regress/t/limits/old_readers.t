@@ -8,19 +8,16 @@ import os
 import signal
 
 import claviger
-from claviger import metric, wait_until
+from claviger import Cluster, metric, op_put, pb, wait_until
 from claviger.client import console, rawhttp2
-from claviger.client.rpc import auth, call, get, grant, op_put, pb, put, revoke
-from claviger.faults import injection
 from claviger.harness import privileges
-from claviger.server.cluster import Cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
 MB = 1 << 20
 RETIRED = 'claviger_store_retired_bytes'
 WINDOWS = ('store-epoch-read', 'store-epoch-shown')
-POINTS = injection.Points((point, 'stop') for point in WINDOWS)
+POINTS = claviger.Points((point, 'stop') for point in WINDOWS)
 # no time limit ends anything here
 ARGS = [
     '--read-snapshot-max-bytes=1MiB',
@@ -121,8 +118,7 @@ def connect(server):
 def put_large(client, value_bytes):
     """Put the keys that RANGE_STREAM reads."""
     for first in range(0, NLARGE, 100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[
                 op_put(b'l%04d' % i, bytes(value_bytes))
@@ -136,11 +132,10 @@ def start(**popen):
     server.popen = popen
     client = claviger.Client(server.start())
     # before another key, so that the leaves are split in the middle
-    put(client, b'x')
+    client.put(b'x', b'v')
     put_large(client, 10000)
     for first in range(0, NWIDE, 100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[op_put(b'w%04d' % i) for i in range(first, first + 100)],
         )
@@ -150,8 +145,7 @@ def start(**popen):
 def replace_leaves(client):
     """Each version that is being read now costs 0.3 MB."""
     for first in range(0, NWIDE, 3100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[
                 op_put(b'w%04d' % i) for i in range(first, first + 3100, 31)
@@ -161,20 +155,19 @@ def replace_leaves(client):
 
 def test_small_writes(server, client):
     def change_role():
-        auth(client, 'RoleAdd', name='r' * 200)
-        auth(
-            client,
-            'RoleGrantPermission',
+        client.call('Auth/RoleAdd', name='r' * 200)
+        client.call(
+            'Auth/RoleGrantPermission',
             name='r' * 200,
-            perm=injection.A.Permission(key=b'k' * 500),
+            perm=claviger.authpb.Permission(key=b'k' * 500),
         )
-        auth(client, 'RoleDelete', role='r' * 200)
+        client.call('Auth/RoleDelete', role='r' * 200)
 
     def read_beside():
         """On the backup's own connection, with a write during each read."""
         number = 2 * len(short) + 3
         short.append(Stream(backup.wire, RANGE_STREAM, number))
-        put(client, b'k')
+        client.put(b'k', b'v')
         backup.wire.send(
             rawhttp2.frame(rawhttp2.RST, 0, number - 2, b'\0\0\0\x08')
             * (len(short) > 1)
@@ -182,8 +175,8 @@ def test_small_writes(server, client):
 
     backup, short = Stream(connect(server), SNAPSHOT), []
     for name, write, n in (
-        ('puts', lambda: put(client, b'k'), 1000),
-        ('leases', lambda: revoke(client, grant(client)), 1500),
+        ('puts', lambda: client.put(b'k', b'v').header.revision, 1000),
+        ('leases', lambda: client.revoke_lease(client.grant_lease()), 1500),
         ('roles', change_role, 100),
         ('reads on its connection', read_beside, 50),
     ):
@@ -242,7 +235,7 @@ def test_stalled_go_first(server, client):
         'a backup that is being read outlasts newer backups that are stalled',
     )
     TAP.unlike(
-        claviger.log_since(server, 0),
+        server.log_since(0),
         'killing',
         'no process is killed for a stalled stream',
     )
@@ -256,7 +249,7 @@ def test_overtaken(server, client):
     for point in WINDOWS:
         before = claviger.backends(server)
         reader = claviger.Client(server)
-        get(reader, b'k')
+        reader.range(b'k')
         (backend,) = claviger.backends(server) - before
         POINTS.arm(point, 'stop', backend)
         read = reader.channel.unary_unary(
@@ -267,7 +260,7 @@ def test_overtaken(server, client):
         answer = read.future(
             pb.RangeRequest(key=b'w', range_end=b'x', serializable=True)
         )
-        assert wait_until(lambda: injection.is_stopped(backend))
+        assert wait_until(lambda: claviger.is_stopped(backend))
         for _ in range(2):
             replace_leaves(client)
         os.kill(backend, signal.SIGCONT)
@@ -286,12 +279,11 @@ def test_backup_borrows():
         args=['--shared-memory-size=32MiB'] + ARGS[1:]
     ).start()
     client = claviger.Client(server)
-    leases = [grant(client) for _ in range(4000)]
+    leases = [client.grant_lease() for _ in range(4000)]
 
     def attach_keys(name=b'a'):
         for first in range(0, len(leases), 100):
-            call(
-                client,
+            client.call(
                 'KV/Txn',
                 success=[
                     op_put(name + b'%d' % lease, lease=lease)
@@ -316,7 +308,7 @@ def test_backup_borrows():
     backup = Stream(connect(server), SNAPSHOT)
     attach_keys()
     while (
-        claviger.error_of(lambda: put(client, b'fill', bytes(MB // 8))) is None
+        claviger.error_of(lambda: client.put(b'fill', bytes(MB // 8))) is None
     ):
         pass
     TAP.ok(
@@ -328,14 +320,17 @@ def test_backup_borrows():
 
 
 def compact(client, **fields):
-    call(client, 'KV/Compact', revision=put(client, b'k'), **fields)
+    client.call(
+        'KV/Compact', revision=client.put(b'k', b'v').header.revision, **fields
+    )
 
 
 def test_compactions():
     """The keys take 45 % of the quota.  A stalled stream shows when the server
     has acted for a compaction."""
-    server = console.Server(
-        args=['--quota-backend-bytes=14000000'] + ARGS[1:]
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--quota-backend-bytes=14000000'] + ARGS[1:],
+        console=True,
     ).start()
     client = claviger.Client(server)
     put_large(client, 2060)
@@ -343,10 +338,10 @@ def test_compactions():
         connect(server), RANGE_STREAM
     )
     compact(client)
-    put(client, b'filler', bytes(1100000))
+    client.put(b'filler', bytes(1100000))
     assert wait_until(lambda: stalled.is_released(server))
     TAP.like(
-        claviger.log_since(server, 0),
+        server.log_since(0),
         'a compaction is waiting',
         'the log says that a reader was terminated for a compaction',
     )
@@ -357,11 +352,11 @@ def test_compactions():
     )
 
     for i in range(5):
-        put(client, b'filler%d' % i, bytes(1050000))
+        client.put(b'filler%d' % i, bytes(1050000))
     compact(client, physical=True)
     backups = [Stream(connect(server), SNAPSHOT) for _ in range(2)]
     stalled = Stream(connect(server), RANGE_STREAM)
-    assert call(client, 'Maintenance/Status').dbSizeInUse > 14000000 * 7 / 8
+    assert client.call('Maintenance/Status').dbSizeInUse > 14000000 * 7 / 8
     compact(client)
     assert wait_until(lambda: stalled.is_released(server))
     TAP.equal(
@@ -369,7 +364,7 @@ def test_compactions():
         [False, True],
         'a compaction of a nearly full store waits for a backup, but not for other readers',
     )
-    put(client, b'k', bytes(800000))
+    client.put(b'k', bytes(800000))
     compact(client, physical=True)
     TAP.ok(
         not backups[1].completes(),
@@ -385,23 +380,20 @@ def test_nothing_to_free():
         backup, stalled = Stream(connect(server), SNAPSHOT), Stream(
             connect(server), RANGE_STREAM
         )
-        call(
-            client,
+        client.call(
             'KV/Compact',
-            revision=call(
-                client, 'KV/DeleteRange', key=b'k', range_end=end
-            ).header.revision,
+            revision=client.delete(b'k', range_end=end).header.revision,
         )
         assert wait_until(lambda: stalled.is_released(server))
         return backup.completes()
 
-    server = console.Server(args=list(ARGS[1:])).start()
+    server = claviger.Server(
+        [*claviger.CHEAP_LOGINS, *list(ARGS[1:])], console=True
+    ).start()
     client = claviger.Client(server)
     put_large(client, 2060)
-    call(
-        client,
-        'KV/Txn',
-        success=[op_put((b'k%d' % i).ljust(2000)) for i in range(100)],
+    client.call(
+        'KV/Txn', success=[op_put((b'k%d' % i).ljust(2000)) for i in range(100)]
     )
     server.stop()
     server.args.append('--quota-backend-bytes=6300000')
@@ -415,7 +407,7 @@ def test_nothing_to_free():
         'on a full store, a backup gives way to a compaction that frees old values',
     )
     assert wait_until(
-        lambda: call(client, 'Maintenance/Status').dbSizeInUse < 6400000
+        lambda: client.call('Maintenance/Status').dbSizeInUse < 6400000
     )
     TAP.ok(
         not outlasts(b'l0001'),
@@ -448,10 +440,12 @@ def test_full_disk():
 def test_slow_consumer():
     """A client is silent while its application reads from a large buffer, or
     waits for an upload to start."""
-    server = console.Server(args=['--client-send-timeout=2s']).start()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + ['--client-send-timeout=2s'], console=True
+    ).start()
     client = claviger.Client(server)
     for i in range(8):
-        put(client, b'l%d' % i, bytes(MB))
+        client.put(b'l%d' % i, bytes(MB))
     backup, stalled = Stream(connect(server), SNAPSHOT), Stream(
         connect(server), RANGE_STREAM
     )
@@ -477,10 +471,10 @@ def test_compromised_backend():
             pb.RangeRequest(key=b'hoard memory').SerializeToString(),
         )
     )
-    assert wait_until(lambda: 'evil: hoarding' in claviger.log_since(server, 0))
+    assert wait_until(lambda: 'evil: hoarding' in server.log_since(0))
     # more versions than it gives up, one by one, during its grace time
     for _ in range(1000):
-        put(client, b'k')
+        client.put(b'k', b'v')
     TAP.ok(
         claviger.are_gone(server, {wire.pid}),
         'a backend that erases the marks and moves between its pin words is killed',

@@ -24,12 +24,10 @@ import time
 import grpc
 
 import claviger
-from claviger import b64, wait_until
-from claviger.client import console, jsonclient, rawgrpc, rawhttp2, rpc
+from claviger import b64, wait_until, write
+from claviger.client import console, jsonclient, rawgrpc, rawhttp2
 from claviger.client.rpc import padded_txn
 from claviger.faults.cgroup import MIB
-from claviger.harness.scratch import write
-from claviger.server import cluster
 
 TAP = claviger.Tap()
 LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -39,7 +37,7 @@ HONEST, BALANCER, PROBER, ATTACKER = (
     '127.0.0.3',
     '127.0.0.9',
 )
-PASSWORD = cluster.ROOT_PASSWORD
+PASSWORD = claviger.ROOT_PASSWORD
 ALL = dict(key=b'/', range_end=b'0')
 VALUE_BYTES = 250000
 TOO_MANY = 'claviger: too many connections'
@@ -62,24 +60,15 @@ listen claviger
 """
 
 
-class Member(cluster.Member):
+class SharedServer(claviger.Server):
     """A server whose users may read and write all keys below "/"."""
 
-    DEFAULTS = ['--auth-token-ttl=3600'] + (
+    MEMBER_DEFAULTS = ['--auth-token-ttl=3600'] + (
         [] if LONG else ['--backend-nice=0']
     )
 
     def set_up(self, mib, nusers, args):
-        self.console_port, self.metrics_port = (
-            claviger.free_port(),
-            claviger.free_port(),
-        )
-        self.args += [
-            '--memory-limit=%d' % (mib * MIB),
-            '--listen-console=postgresql://127.0.0.1:%d' % self.console_port,
-            '--listen-metrics-urls=http://127.0.0.1:%d' % self.metrics_port,
-            *args,
-        ]
+        self.args += ['--memory-limit=%d' % (mib * MIB), *args]
         self.start().call('Auth/RoleAdd', name='app')
         self.call(
             'Auth/RoleGrantPermission',
@@ -170,9 +159,11 @@ class Member(cluster.Member):
 
 @contextlib.contextmanager
 def running(mib, nusers=1, args=claviger.CHEAP_LOGINS, second_port=None):
-    """A Member with this memory_limit.  The end of the block stops it and
+    """A SharedServer with this memory_limit.  The end of the block stops it and
     closes its clients."""
-    server = cluster.Cluster(1, kind=Member)[0]
+    server = claviger.Cluster(1, kind=SharedServer, console=True, metrics=True)[
+        0
+    ]
     if second_port:
         server.args += [
             '--listen-client-urls=%s,http://127.0.0.1:%d'
@@ -499,8 +490,8 @@ def one_large_user():
             with contextlib.closing(
                 claviger.Client(server, token=server.tokens[name])
             ) as client:
-                rpc.call(client, 'KV/Put', key=b'/k', value=bytes(1000000))
-                expect(len(rpc.call(client, 'KV/Range', key=b'/k').kvs), 1)
+                client.put(b'/k', bytes(1000000))
+                expect(len(client.range(b'/k').kvs), 1)
 
         print(
             '# %s: %d of %d MiB in use'
@@ -657,7 +648,7 @@ def many_writers():
             all_succeed(
                 '200 users write 1.4 MB each at the same moment on %s connections'
                 % connections,
-                lambda client: rpc.call(client, 'KV/Txn', **txn),
+                lambda client: client.call('KV/Txn', **txn),
                 clients,
             )
         for client in clients:
@@ -713,7 +704,7 @@ def pipelined_writers(mib, nconnections):
             all_succeed(
                 '%d connections each send four writes of 1.4 MB at once at %d MiB'
                 % (nconnections, mib),
-                lambda client: rpc.call(client, 'KV/Txn', **txn),
+                lambda client: client.call('KV/Txn', **txn),
                 4 * clients,
             )
         server.check_nobody_closed(
@@ -735,9 +726,7 @@ def growing_store(mib, nconnections, nputs, nbytes):
         )
         all_succeed(
             what,
-            lambda client: rpc.call(
-                client, 'KV/Put', key=b'/k', value=bytes(nbytes)
-            ),
+            lambda client: client.put(b'/k', bytes(nbytes)),
             nputs * clients,
         )
         server.check_nobody_closed('when ' + what)

@@ -9,10 +9,9 @@ import signal
 import struct
 
 import claviger
+from claviger import pb
 from claviger.client import rawhttp2
-from claviger.server import cluster
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
 MB = 1 << 20
 WIDE = 1 << 30
@@ -23,7 +22,7 @@ def grpc_range(head=None, **fields):
     return lambda stream: rawhttp2.unary(
         stream,
         b'/etcdserverpb.KV/Range',
-        E.RangeRequest(**fields).SerializeToString(),
+        pb.RangeRequest(**fields).SerializeToString(),
         head,
     )
 
@@ -33,7 +32,7 @@ def grpc_txn(stream):
     return rawhttp2.unary(
         stream,
         b'/etcdserverpb.KV/Txn',
-        E.TxnRequest(success=gets).SerializeToString(),
+        pb.TxnRequest(success=gets).SerializeToString(),
     )
 
 
@@ -88,7 +87,7 @@ def withdrawn_while_waiting(server):
     """The client decides how long its reads wait, and an HBA rule rejects it
     meanwhile."""
     server.cluster.enable_auth()
-    token = server.login('root', cluster.ROOT_PASSWORD)
+    token = server.login('root', claviger.ROOT_PASSWORD)
     head = rawhttp2.request_head(extra=rawhttp2.field(b'token', token.encode()))
     wire = burst(
         server, [grpc_range(head, **ALL)] * 16 + [grpc_range(head, key=b'l0')]
@@ -98,9 +97,7 @@ def withdrawn_while_waiting(server):
         file.write('host all all reject\n')
     server.process.send_signal(signal.SIGHUP)
     assert claviger.wait_until(
-        lambda: claviger.error_of(
-            lambda: server.call('KV/Range', token=token, key=b'k')
-        )
+        lambda: claviger.error_of(lambda: server.range(b'k', token=token))
     )
     read_all(wire, 17)
     TAP.ok(
@@ -114,7 +111,7 @@ def withdrawn_while_waiting(server):
 def main():
     # on a busy machine, encoding the responses takes longer than the usual
     # timeout of a request
-    members = cluster.Cluster(2).start_with_long_timeouts()
+    members = claviger.Cluster(2).start_with_long_timeouts()
     server = members.leader()
     for i in range(5):
         server.put(b'l%d' % i, b'v' * MB)

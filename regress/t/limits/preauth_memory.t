@@ -3,6 +3,7 @@
 with large requests."""
 
 import claviger
+from claviger import pb
 from claviger.client.httpconn import enable_auth
 from claviger.client.rawhttp2 import (
     ACK,
@@ -19,7 +20,6 @@ from claviger.client.rawhttp2 import (
 )
 
 TAP = claviger.Tap()
-E = claviger.load_protos()['etcdserverpb']
 MB = 1024 * 1024
 
 
@@ -27,7 +27,7 @@ def burst(server, token, n, size):
     """So many puts at one time are the first requests of a connection."""
     client = claviger.Client(server)
     put = client.channel.unary_unary('/etcdserverpb.KV/Put')
-    request = E.PutRequest(key=b'a', value=bytes(size)).SerializeToString()
+    request = pb.PutRequest(key=b'a', value=bytes(size)).SerializeToString()
     calls = [
         put.future(
             request,

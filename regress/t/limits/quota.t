@@ -6,10 +6,8 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, pb
 from claviger.client import console
-from claviger.client.rpc import pb
-from claviger.faults import injection
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
@@ -17,7 +15,7 @@ QUOTA = 2000000
 ALL = dict(key=b'\0', range_end=b'\0')
 BELOW_Z = dict(key=b'\0', range_end=b'z')
 
-points = injection.Points([('apply-before-batch', 'hold')])
+points = claviger.Points([('apply-before-batch', 'hold')])
 cluster = Cluster(3, ['--quota-backend-bytes=%d' % QUOTA], env=points.env())
 first = cluster[0]
 first.console_port = claviger.free_port()

@@ -9,10 +9,9 @@ import random
 import grpc
 
 import claviger
+from claviger import Cluster
 from claviger.auth import access
 from claviger.client import rawgrpc
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
@@ -26,11 +25,11 @@ NO_LEASE = 'etcdserver: requested lease not found'
 
 def start(size, *args):
     cluster = Cluster(
-        size, ['--max-leases-per-user=2', *args], kind=access.Member
+        size,
+        ['--max-leases-per-user=2', *args],
+        console=True,
+        points=[claviger.HOLD, SKIP],
     )
-    for member in cluster:
-        member.points = injection.Points([access.HOLD, SKIP])
-        member.env.update(member.points.env())
     cluster.start().enable_auth()
     cluster[0].console().ask(
         "CREATE ROLE app; GRANT ALL ON ALL KEYS TO app; ALTER PREFIX '/full/' LIMIT 1;"
@@ -244,7 +243,7 @@ def test_pipeline(member):
     )
     member.console().ask("ALTER PREFIX '/one/' LIMIT 3000")
     send('KV/Put', key=b'first').next()
-    held = member.points.arm(*access.HOLD)
+    held = member.points.arm(*claviger.HOLD)
     calls = [
         send('Lease/LeaseGrant', ID=10, TTL=9000),
         send('KV/Put', key=b'k', lease=10),
@@ -381,7 +380,7 @@ def test_lagging(cluster):
     leader.call('Lease/LeaseGrant', ID=2, TTL=9000)
     follower.put('k', '', token=token)
     before = entries_of(follower, 'ann')
-    with follower.lagging() as ask:
+    with access.lagging(follower) as ask:
         leader.call('Lease/LeaseGrant', ID=1, TTL=9000)
         leader.call('Lease/LeaseRevoke', ID=2)
         leader.console().ask("ALTER PREFIX '/full/' LIMIT '1MB'")
@@ -440,7 +439,7 @@ for test in (
     test(single[0])
 TAP.equal(single.stop(), [0], 'the server stops cleanly')
 # a transaction also waits for its event if reads are audited
-for args in [], ['--modules=audit_log sync=off file=%s/audit' % claviger._tmp]:
+for args in [], ['--modules=audit_log sync=off file=%s/audit' % claviger.TMP]:
     three = start(3, *args)
     test_lagging(three)
     test_chains(three.followers()[0])

@@ -7,7 +7,6 @@ import re
 import resource
 
 import claviger
-from claviger.client import rpc
 
 TAP = claviger.Tap()
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
@@ -38,8 +37,8 @@ def limited(limits, *args):
 
 
 def alter(server, assignment):
-    return claviger.run(
-        claviger.BINDIR + '/clavsql',
+    return claviger.tool(
+        'clavsql',
         '-D',
         server.data,
         '-U',
@@ -57,7 +56,7 @@ def check_works(**limits):
     ).start()
     clients = [claviger.Client(server) for _ in range(10)]
     for n, client in enumerate(clients * 2):
-        rpc.put(client, b'%d' % n, bytes(MIB))
+        client.put(b'%d' % n, bytes(MIB))
     assert server.etcdctl('user', 'add', 'alice:secret')[0] == 0
     assert alter(server, "quota_backend_bytes = '4GiB'")[0] == 0
     for client in clients:
@@ -72,11 +71,11 @@ def check_works(**limits):
             ],
         )
         and server.stop() == 0
-        and 'the server may need' not in claviger.log_since(server, 0),
+        and 'the server may need' not in server.log_since(0),
         'the server stores data and restarts under %s' % limits,
-        claviger.log_since(server, 0),
+        server.log_since(0),
     )
-    return claviger.log_since(server, 0)
+    return server.log_since(0)
 
 
 def check_named(option, limit, *args):
@@ -90,13 +89,11 @@ def check_named(option, limit, *args):
     process.terminate()
     status = process.wait(60 * claviger.SLOW)
     TAP.ok(
-        re.search(
-            r'ulimit[^)\n]* -%s\b' % option, claviger.log_since(server, 0)
-        )
+        re.search(r'ulimit[^)\n]* -%s\b' % option, server.log_since(0))
         and status in (0, 1),
         'the log names ulimit -%s when it is %d %s'
         % (option, limit, ' '.join(args)),
-        (status, claviger.log_since(server, 0)),
+        (status, server.log_since(0)),
     )
 
 

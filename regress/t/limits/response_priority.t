@@ -6,9 +6,8 @@ import signal
 import struct
 
 import claviger
-from claviger import wait_until
-from claviger.client import rawhttp2, rpc
-from claviger.faults.injection import E
+from claviger import pb, wait_until
+from claviger.client import rawhttp2
 
 TAP = claviger.Tap()
 MB = 1 << 20
@@ -17,7 +16,7 @@ SHORT = 101  # the stream that has priority
 
 
 def ranges(n):
-    request = E.RangeRequest(key=b'l', range_end=b'm').SerializeToString()
+    request = pb.RangeRequest(key=b'l', range_end=b'm').SerializeToString()
     return b''.join(
         rawhttp2.unary(2 * i + 1, b'/etcdserverpb.KV/Range', request)
         for i in range(n)
@@ -28,7 +27,7 @@ def get(key):
     return rawhttp2.unary(
         SHORT,
         b'/etcdserverpb.KV/Range',
-        E.RangeRequest(key=key).SerializeToString(),
+        pb.RangeRequest(key=key).SerializeToString(),
     )
 
 
@@ -74,8 +73,8 @@ def main():
     server = claviger.Server().start()
     client = claviger.Client(server)
     for i in range(5):
-        rpc.put(client, b'l%d' % i, b'v' * MB)
-    rpc.put(client, b'middle', b'v' * 100000)
+        client.put(b'l%d' % i, b'v' * MB)
+    client.put(b'middle', b'v' * 100000)
 
     wire = connect(server)
     wire.send(ranges(15))
@@ -84,7 +83,7 @@ def main():
         rawhttp2.unary(
             SHORT,
             b'/etcdserverpb.KV/Put',
-            E.PutRequest(key=b'k').SerializeToString(),
+            pb.PutRequest(key=b'k').SerializeToString(),
         )
     )
     TAP.ok(

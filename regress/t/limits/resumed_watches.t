@@ -14,7 +14,7 @@ import resource
 import subprocess
 
 import claviger
-from claviger.client import rawgrpc, rpc
+from claviger.client import rawgrpc
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
@@ -49,7 +49,7 @@ def memory_kb(server):
 def fill(server):
     subprocess.run(
         [
-            claviger.BINDIR + '/clav_bench',
+            claviger.program('clav_bench'),
             '-q',
             '-e',
             server.url,
@@ -88,9 +88,9 @@ def trial(name, args, allowed_kb):
     client = claviger.Client(server)
     worker = claviger.raft_worker(server)
     fill(server)
-    rpc.delete(client, b'\0', b'\0')
-    oldest = rpc.put(client, b'k')
-    rpc.call(client, 'KV/Compact', revision=oldest, physical=True)
+    client.delete(b'\0', range_end=b'\0')
+    oldest = client.put(b'k', b'v').header.revision
+    client.call('KV/Compact', revision=oldest, physical=True)
     TAP.ok(
         claviger.wait_until(
             lambda: kb(worker, 'status', 'RssShmem') < DATA_MIB * 1024 // 4
@@ -98,7 +98,7 @@ def trial(name, args, allowed_kb):
         name + ': the store shrinks',
     )
     fill(server)
-    rpc.put(client, b'/quiet')
+    client.put(b'/quiet', b'v')
 
     before = memory_kb(server)
     connections = [resume_watch(server, oldest) for _ in range(NWATCHES)]

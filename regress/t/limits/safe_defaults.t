@@ -29,7 +29,7 @@ def log_of_public(server):
     )
     server.start().stop()
     del server.command
-    return claviger.log_since(server, position)
+    return server.log_since(position)
 
 
 resource.setrlimit(resource.RLIMIT_CORE, (HARD, HARD))
@@ -38,7 +38,7 @@ has_namespaces = privileges.may_create_network(
 )
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
 TAP.equal(core_limit(server), 0, 'core files are disabled by default')
-log = claviger.log_since(server, 0)
+log = server.log_since(0)
 TAP.equal(
     'the server is running as root' in log,
     os.geteuid() == 0,

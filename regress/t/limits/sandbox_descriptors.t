@@ -16,9 +16,9 @@ import ssl
 import subprocess
 
 import claviger
+from claviger import Cluster
 from claviger.auth import certs
 from claviger.harness import privileges
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SHIM = {
@@ -339,7 +339,7 @@ def check_tool(tool, args, lists, name, stdin=None):
     with open(member.log, 'w') as log:
         status = subprocess.run(
             [
-                os.path.join(claviger.BINDIR, tool),
+                claviger.program(tool),
                 '--encryption-key-file=/dev/fd/%d' % keys['master.key'],
                 *args,
             ],
@@ -434,9 +434,7 @@ TAP.equal(
 position = os.path.getsize(member.log)
 os.rename(path('server.json'), path('server.json.1'))
 member.process.send_signal(signal.SIGHUP)
-cluster.wait(
-    lambda: 'reloaded' in claviger.log_since(member, position), 'the reload'
-)
+cluster.wait(lambda: 'reloaded' in member.log_since(position), 'the reload')
 SERVER['file broker of raft worker'] += NEEDS({'write server.json.1': 1})
 check_server('after a reload')
 
@@ -502,7 +500,7 @@ TAP.equal(
         'sh',
         '-c',
         'exec "$0" --encryption-key-file "$1/master.key" /dev/fd/5/snapshot 5<"$1"',
-        os.path.join(claviger.BINDIR, 'clav_dump'),
+        claviger.program('clav_dump'),
         os.path.dirname(path('snapshot')),
     )[0],
     0,

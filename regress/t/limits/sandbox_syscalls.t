@@ -18,7 +18,7 @@ from claviger.faults import seccomp
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TAP = claviger.Tap()
-LOG = os.path.join(claviger._tmp, 'calls')
+LOG = claviger.path('calls')
 # with CLAVIGER_INJECT, be it empty, the server does without its own filter
 # (sandbox.c)
 ENV = {
@@ -122,7 +122,7 @@ def others():
 
 def file_use_is_noticed():
     """An injection point with a trigger removes the trigger's file."""
-    trigger = os.path.join(claviger._tmp, 'trigger')
+    trigger = claviger.path('trigger')
     server = claviger.Server(
         env=dict(ENV, CLAVIGER_INJECT='backend-loop?%s=error:5' % trigger)
     ).start()

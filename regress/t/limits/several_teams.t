@@ -29,7 +29,6 @@ import grpc
 import claviger
 from claviger.client import rawgrpc, web
 from claviger.client.rawgrpc import Failed
-from claviger.client.rpc import call, pb
 from claviger.deployment import document, minihosts
 from claviger.deployment.minihosts import HOSTS
 
@@ -234,9 +233,9 @@ def reach_limits():
     )
     with contextlib.closing(noisy_client('kv1', *certificate('noisy'))) as user:
         for n in range(6):
-            call(user, 'KV/Put', key=OWN + b'large%d' % n, value=LARGE)
+            user.call('KV/Put', key=OWN + b'large%d' % n, value=LARGE)
         for n in range(MAX_LEASES):
-            call(user, 'Lease/LeaseGrant', TTL=86400)
+            user.call('Lease/LeaseGrant', TTL=86400)
 
 
 def refusals(host):
@@ -253,7 +252,7 @@ def refusals(host):
     )
 
     def rpc(method, client=user, **fields):
-        return lambda: call(client, method, **fields)
+        return lambda: client.call(method, **fields)
 
     def txn(*puts):
         return rpc('KV/Txn', success=[dict(request_put=each) for each in puts])
@@ -282,12 +281,7 @@ def refusals(host):
         (
             "another team's key: watch",
             DENIED,
-            lambda: user.first(
-                'etcdserverpb.Watch/Watch',
-                pb.WatchRequest(create_request=dict(key=foreign)),
-                pb.WatchResponse,
-                True,
-            ),
+            lambda: user.first('Watch/Watch', create_request=dict(key=foreign)),
         ),
         ('no token', 'user name is empty', rpc('KV/Put', stranger, **put)),
         (
@@ -312,16 +306,7 @@ def refusals(host):
         ),
         ('compaction', DENIED, rpc('KV/Compact', revision=2)),
         ('removal of a member', DENIED, rpc('Cluster/MemberRemove', ID=1)),
-        (
-            'snapshot',
-            DENIED,
-            lambda: user.first(
-                'etcdserverpb.Maintenance/Snapshot',
-                pb.SnapshotRequest(),
-                pb.SnapshotResponse,
-                False,
-            ),
-        ),
+        ('snapshot', DENIED, lambda: user.first('Maintenance/Snapshot')),
         ('console statement', '42501', statement),
         (
             'over the limit: put',

@@ -8,12 +8,8 @@ import signal
 import grpc
 
 import claviger
-from claviger import error_of, metric, wait_until
+from claviger import Cluster, error_of, metric, op_put, pb, wait_until
 from claviger.client import console, rawhttp2
-from claviger.client.rpc import call, get, op_put, put
-from claviger.faults import injection
-from claviger.faults.injection import KV, E
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 MB = 1 << 20
@@ -32,7 +28,7 @@ DROPPED = (
 RETIRED, RESPONSES, FULL = (
     'claviger_store_' + s for s in ('retired_bytes', 'response_bytes', 'full')
 )
-POINTS = injection.Points(
+POINTS = claviger.Points(
     [
         ('apply-before-batch', 'hold'),
         ('store-large-piece', 'error:12'),
@@ -54,23 +50,23 @@ SMALL, LARGE = dict(key=b's', range_end=b't'), dict(key=b'l', range_end=b'm')
 
 
 def op_range(**fields):
-    return E.RequestOp(request_range=E.RangeRequest(**fields))
+    return pb.RequestOp(request_range=pb.RangeRequest(**fields))
 
 
 def txn_later(client, *ops):
     stub = client.channel.unary_unary(
-        '/' + KV + 'Txn',
-        E.TxnRequest.SerializeToString,
-        E.TxnResponse.FromString,
+        '/' + 'etcdserverpb.KV/' + 'Txn',
+        pb.TxnRequest.SerializeToString,
+        pb.TxnResponse.FromString,
     )
-    return stub.future(E.TxnRequest(success=ops))
+    return stub.future(pb.TxnRequest(success=ops))
 
 
 def connect(server):
     """A client, and the process id of its backend."""
     before = claviger.backends(server)
     client = claviger.Client(server)
-    get(client, b'k')
+    client.range(b'k')
     (backend,) = claviger.backends(server) - before
     return client, backend
 
@@ -94,8 +90,7 @@ def retire_1mb(client):
     """A reader keeps only what its version contains, so replace the 1100 leaves
     of the keys w..."""
     for first in range(0, WIDE, 31 * 100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[
                 op_put(b'w%05d' % i) for i in range(first, first + 31 * 100, 31)
@@ -104,17 +99,16 @@ def retire_1mb(client):
 
 
 def compact(client, physical=True):
-    call(
-        client,
+    client.call(
         'KV/Compact',
-        revision=get(client, b'k').header.revision,
+        revision=client.range(b'k').header.revision,
         physical=physical,
     )
 
 
 def fill_large(client):
     for i in range(16):
-        put(client, b'l%02d' % i, os.urandom(MB // 4))
+        client.put(b'l%02d' % i, os.urandom(MB // 4))
 
 
 def test_holders(server, client):
@@ -124,12 +118,12 @@ def test_holders(server, client):
     )
     snapshot = narrow.unary_stream('/etcdserverpb.Maintenance/Snapshot')(b'')
     next(snapshot)
-    wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
+    wire = without_window(server, b'KV/RangeStream', pb.RangeRequest(**LARGE))
     cursor = console.Client(server)
     cursor.ask(
         'BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c'
     )
-    put(client, b'k', b'v')
+    client.put(b'k', b'v')
     TAP.equal(
         len(cursor.ask('FETCH 5 FROM c')),
         5,
@@ -158,7 +152,7 @@ def test_holders(server, client):
         'the connection of a RangeStream survives when its version is reclaimed',
     )
     TAP.ok(
-        'killing' not in claviger.log_since(server, 0),
+        'killing' not in server.log_since(0),
         'no process is killed to reclaim old versions',
     )
     for each in (narrow, wire, cursor):
@@ -166,9 +160,9 @@ def test_holders(server, client):
 
 
 def test_large_answers(server, client):
-    want = list(get(client, **LARGE).kvs)
-    nested = E.RequestOp(
-        request_txn=E.TxnRequest(
+    want = list(client.range(**LARGE).kvs)
+    nested = pb.RequestOp(
+        request_txn=pb.TxnRequest(
             success=[op_range(**LARGE), op_put(b'l00', prev_kv=True)]
         )
     )
@@ -179,13 +173,13 @@ def test_large_answers(server, client):
         op_range(key=b'l03'),
         nested,
         op_range(**SMALL),
-        E.RequestOp(
-            request_delete_range=E.DeleteRangeRequest(
+        pb.RequestOp(
+            request_delete_range=pb.DeleteRangeRequest(
                 key=b'l08', range_end=b'm', prev_kv=True
             )
         ),
     )
-    wait_until(lambda: injection.is_stopped(backend))
+    wait_until(lambda: claviger.is_stopped(backend))
     TAP.ok(
         wait_until(lambda: 0 < metric(server, RESPONSES) < MB / 4),
         'a transaction response of 6 MB takes little shared memory',
@@ -210,11 +204,11 @@ def test_large_answers(server, client):
     other.close()
     compact(client)
 
-    huge = E.TxnRequest(success=[op_put(b'hit')] + [op_range(**LARGE)] * 15)
+    huge = pb.TxnRequest(success=[op_put(b'hit')] + [op_range(**LARGE)] * 15)
     wire = without_window(server, b'KV/Txn', huge, 300)
     TAP.ok(
         wait_until(
-            lambda: get(client, b'hit').kvs[0].version == 300
+            lambda: client.range(b'hit').kvs[0].version == 300
             and metric(server, RESPONSES) == 0,
             90,
             0.1,
@@ -242,10 +236,10 @@ def test_large_answers(server, client):
     wire = without_window(
         server,
         b'KV/Txn',
-        E.TxnRequest(success=[op_put(b'hit'), op_range(**LARGE)]),
+        pb.TxnRequest(success=[op_put(b'hit'), op_range(**LARGE)]),
         17,
     )
-    wait_until(lambda: get(client, b'hit').kvs[0].version == 317)
+    wait_until(lambda: client.range(b'hit').kvs[0].version == 317)
     wire.sees(lambda: sum(f[0] == rawhttp2.HEADERS for f in wire.frames) == 16)
     wire.send(rawhttp2.frame(rawhttp2.RST, 0, 1, b'\0\0\0\x08'))
     TAP.ok(
@@ -261,17 +255,17 @@ def test_large_answers(server, client):
 
 
 def test_stopped_backends(server, client):
-    holder = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
+    holder = without_window(server, b'KV/RangeStream', pb.RangeRequest(**LARGE))
     pinner, taker, harmless = (rawhttp2.Wire(server) for _ in range(3))
     for wire in (pinner, taker, harmless):
         wire.is_served(1)
     POINTS.arm('store-pinned', 'stop', pinner.pid)
     pinner.send(rawhttp2.unary(3, b'/etcdserverpb.KV/Range', b'\x0a\x01k'))
-    wait_until(lambda: injection.is_stopped(pinner.pid))
+    wait_until(lambda: claviger.is_stopped(pinner.pid))
 
     # small keys are copied into the answer: 1 MB each
     hold = POINTS.arm('apply-before-batch', 'hold')
-    request = E.TxnRequest(
+    request = pb.TxnRequest(
         success=[op_put(b'unread')] + [op_range(**SMALL)] * 20
     ).SerializeToString()
     taker.send(
@@ -285,7 +279,7 @@ def test_stopped_backends(server, client):
         os.kill(wire.pid, signal.SIGSTOP)
     os.unlink(hold)
     wait_until(
-        lambda: sum(kv.version for kv in get(client, b'unread').kvs) == 12
+        lambda: sum(kv.version for kv in client.range(b'unread').kvs) == 12
         or not taker.alive()
     )
     retire_1mb(client)
@@ -328,7 +322,7 @@ def test_system_refuses(server, client):
             error_of(
                 txn_later(client, op_put(b'done'), op_range(**SMALL)).result
             ),
-            get(client, b'done').count,
+            client.range(b'done').count,
         ),
         (DROPPED, 1),
         'a transaction takes effect even if there is no memory for its response',
@@ -343,13 +337,13 @@ def test_system_refuses(server, client):
         'apply waits when there is no memory for a value',
     )
     TAP.equal(
-        (get(client, b'half').count, error_of(lambda: put(client, b'k', b'v'))),
+        (client.range(b'half').count, error_of(lambda: client.put(b'k', b'v'))),
         (0, NO_SPACE),
         'while apply waits for memory, reads succeed and writes are refused',
     )
     os.unlink(hold)
     TAP.equal(
-        (error_of(waiting.result), get(client, b'waits').count),
+        (error_of(waiting.result), client.range(b'waits').count),
         (None, 1),
         'the waiting entry is applied once memory is available',
     )
@@ -358,32 +352,27 @@ def test_system_refuses(server, client):
 
 def test_full(server, client):
     errors = [
-        error_of(lambda: put(client, b'f%02d' % i, b'v' * MB))
-        for i in range(24)
+        error_of(lambda: client.put(b'f%02d' % i, b'v' * MB)) for i in range(24)
     ]
     TAP.equal(
         (errors[0], errors[-1]), (None, NO_SPACE), 'a full store refuses puts'
     )
     TAP.equal(
-        error_of(lambda: call(client, 'Lease/LeaseGrant', TTL=60)),
+        error_of(lambda: client.call('Lease/LeaseGrant', TTL=60)),
         NO_SPACE,
         'a full store refuses lease grants',
     )
-    log = claviger.log_since(server, 0)
+    log = server.log_since(0)
     TAP.ok(
         'fills the memory (limit: memory_limit' in log
         and 'limit: quota' not in log,
         'the log names memory_limit, not the quota, as the cause of a full store',
         log,
     )
-    wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
-    TAP.equal(len(get(client, **LARGE).kvs), 16, 'a full store serves reads')
+    wire = without_window(server, b'KV/RangeStream', pb.RangeRequest(**LARGE))
+    TAP.equal(len(client.range(**LARGE).kvs), 16, 'a full store serves reads')
     TAP.equal(
-        len(
-            call(
-                client, 'KV/DeleteRange', key=b'f', range_end=b'g', prev_kv=True
-            ).prev_kvs
-        ),
+        len(client.delete(b'f', range_end=b'g', prev_kv=True).prev_kvs),
         errors.count(None),
         'a full store accepts deletes',
     )
@@ -393,7 +382,7 @@ def test_full(server, client):
         'a stalled RangeStream cannot block the compaction of a full store',
     )
     TAP.ok(
-        wait_until(lambda: error_of(lambda: put(client, b'k', b'v')) is None),
+        wait_until(lambda: error_of(lambda: client.put(b'k', b'v')) is None),
         'writes are accepted again after the compaction, without disarming an alarm',
     )
     wire.close()
@@ -433,7 +422,9 @@ def oom_score(pid):
 
 
 def main():
-    server = console.Server(args=ARGS, env=POINTS.env()).start()
+    server = claviger.Server(
+        [*claviger.CHEAP_LOGINS, *ARGS], env=POINTS.env(), console=True
+    ).start()
     client, backend = connect(server)
     worker = claviger.raft_worker(server)
     TAP.equal(
@@ -442,16 +433,14 @@ def main():
         'backends and the raft worker keep the OOM score that the server was started with',
     )
     for first in range(0, 3000, 100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[op_put(b's%04d' % i) for i in range(first, first + 100)],
         )
     # before another key, so that the leaves are split in the middle
-    put(client, b'x', b'')
+    client.put(b'x', b'')
     for first in range(0, WIDE, 100):
-        call(
-            client,
+        client.call(
             'KV/Txn',
             success=[op_put(b'w%05d' % i) for i in range(first, first + 100)],
         )

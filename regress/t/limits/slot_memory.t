@@ -124,8 +124,9 @@ authority.issue('small', cn='app')
 authority.issue(
     'large', cn='app', san=','.join('DNS:%060d' % n for n in range(1000))
 )
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--memory-limit=' + MEMORY,
         '--argon2-memory=8',
         '--auth-token-ttl=3600',
@@ -139,13 +140,14 @@ server = console.Server(
         '--client-cert-auth',
         '--backend-nice=0',
     ],
-    tls=True,
+    scheme='https',
+    console=True,
 ).start()
 server.psql(
     "CREATE ROLE k; GRANT READWRITE ON KEY 'k' TO k; CREATE USER app PASSWORD 'pw' IN ROLE k",
     host=server.dir,
 )
-server.set_up()
+console.set_up(server)
 tokens = []
 connect_and_leave(log_in)
 check('500 watches', watch)

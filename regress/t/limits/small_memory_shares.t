@@ -12,9 +12,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
-from claviger.auth import access
-from claviger.harness.scratch import write
-from claviger.server.cluster import Cluster
+from claviger import Cluster, write
 from claviger.storage import volumes
 from claviger.storage.volumes import error_of
 
@@ -232,9 +230,7 @@ def test_names_of_a_module():
         'host root,app all password\nhost all all auth_file file=%s tokens=%s\nlocal all password\n'
         % (write('users', ''), tokens),
     )
-    cluster = Cluster(
-        1, TINY + ['--hba-file=' + hba], kind=access.Member
-    ).start()
+    cluster = Cluster(1, TINY + ['--hba-file=' + hba], console=True).start()
     member = cluster[0]
     writer = volumes.add_user(member)
     before = data_bytes(member)

@@ -7,11 +7,10 @@ import re
 import signal
 
 import claviger
-from claviger import wait_until
+from claviger import op_put, pb, wait_until
 from claviger.client import console
 from claviger.client.httpconn import HttpConn
 from claviger.client.rawgrpc import Call, Connection, error_of_call
-from claviger.client.rpc import call, op_put, pb
 from claviger.deployment import document
 
 TAP = claviger.Tap()
@@ -20,27 +19,29 @@ PUT, RANGE, WATCH = (
     'etcdserverpb.' + name for name in ('KV/Put', 'KV/Range', 'Watch/Watch')
 )
 
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--max-txn-ops=2',
         '--max-leases-per-user=1',
         '--max-connections-per-user=1',
         '--quota-backend-bytes=1MiB',
-    ]
+    ],
+    console=True,
 ).start()
 console.Client(server).ask(
     """CREATE USER root PASSWORD 'root'; CREATE ROLE root; GRANT root TO root;
                               CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app"""
 )
 logins = claviger.Client(server)
-call(logins, 'Auth/AuthEnable')
+logins.call('Auth/AuthEnable')
 root = console.Client(server)
 
 
 def add_user(name, roles='app'):
     """Returns a token.  The login is the user's first request."""
     root.ask('''CREATE USER "%s" PASSWORD 'p' IN ROLE %s''' % (name, roles))
-    return call(logins, 'Auth/Authenticate', name=name, password='p').token
+    return logins.call('Auth/Authenticate', name=name, password='p').token
 
 
 def totals(name, columns):
@@ -133,7 +134,7 @@ def test_refusals():
         ('Lease/LeaseGrant', dict(TTL=900)),
         ('KV/Put', dict(key=b'/app/k', value=b'v' * 1100000)),
     ]:
-        claviger.error_of(lambda: call(client, method, **fields))
+        claviger.error_of(lambda: client.call(method, **fields))
     assert error_of_call(
         Call(Connection(server.port), RANGE, token, key=b'/app/k')
     )
@@ -257,8 +258,8 @@ def test_noisy_client():
     TAP.equal(
         error_of_call(
             read(
-                call(
-                    logins, 'Auth/Authenticate', name='shop', password='p'
+                logins.call(
+                    'Auth/Authenticate', name='shop', password='p'
                 ).token
             )
         ),
@@ -279,11 +280,7 @@ def test_noisy_client():
 def test_full_prefix():
     def is_refused():
         return (
-            claviger.error_of(
-                lambda: call(
-                    client, 'KV/Put', key=b'/shop/state', value=b'v' * 10000
-                )
-            )
+            claviger.error_of(lambda: client.put(b'/shop/state', b'v' * 10000))
             is not None
         )
 

@@ -5,10 +5,8 @@ read there, so that a small request neither stops nor fills the server."""
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import op_put
+from claviger import error_of, op_put, pb
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
 KEYS, VALUE = 5000, b'x' * 1000
 REFUSED = (
@@ -18,17 +16,17 @@ REFUSED = (
 
 
 def op_range(**f):
-    return E.RequestOp(
-        request_range=E.RangeRequest(key=b'k', range_end=b'l', **f)
+    return pb.RequestOp(
+        request_range=pb.RangeRequest(key=b'k', range_end=b'l', **f)
     )
 
 
 def compare():
-    return E.Compare(
+    return pb.Compare(
         key=b'k',
         range_end=b'l',
-        target=E.Compare.MOD,
-        result=E.Compare.GREATER,
+        target=pb.Compare.MOD,
+        result=pb.Compare.GREATER,
         mod_revision=0,
     )
 
@@ -49,14 +47,10 @@ def main():
     client = claviger.Client(server)
 
     def txn(**f):
-        return client.call(
-            'etcdserverpb.KV/Txn', E.TxnRequest(**f), E.TxnResponse
-        )
+        return client.call('KV/Txn', **f)
 
     def get(key):
-        return client.call(
-            'etcdserverpb.KV/Range', E.RangeRequest(key=key), E.RangeResponse
-        )
+        return client.range(key)
 
     for first in range(0, KEYS, 100):
         txn(
@@ -82,7 +76,7 @@ def main():
             * 100
         }
     }
-    nested = E.RequestOp(request_txn=E.TxnRequest(success=[op_range()] * 60))
+    nested = pb.RequestOp(request_txn=pb.TxnRequest(success=[op_range()] * 60))
     for name, fields in (
         ('ranges', {'success': [op_put(b'new')] + [op_range()] * 127}),
         (
@@ -96,7 +90,7 @@ def main():
             'sorts',
             {
                 'success': [op_put(b'new')]
-                + [op_range(limit=1, sort_target=E.RangeRequest.VALUE)] * 127
+                + [op_range(limit=1, sort_target=pb.RangeRequest.VALUE)] * 127
             },
         ),
         (
@@ -134,7 +128,7 @@ def main():
         success=[
             op_put(b'new'),
             op_range(),
-            op_range(limit=1, sort_target=E.RangeRequest.CREATE),
+            op_range(limit=1, sort_target=pb.RangeRequest.CREATE),
         ],
     )
     TAP.equal(
@@ -164,15 +158,15 @@ def main():
     )
     # the bounds do not count a value of the transaction itself that is the
     # first of a sorted range
-    last = E.RequestOp(
-        request_txn=E.TxnRequest(
+    last = pb.RequestOp(
+        request_txn=pb.TxnRequest(
             success=[
-                E.RequestOp(
-                    request_range=E.RangeRequest(
+                pb.RequestOp(
+                    request_range=pb.RangeRequest(
                         key=b'k04998',
                         range_end=b'l',
                         limit=1,
-                        sort_order=E.RangeRequest.DESCEND,
+                        sort_order=pb.RangeRequest.DESCEND,
                     )
                 )
             ]

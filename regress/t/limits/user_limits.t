@@ -8,10 +8,9 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, pb
 from claviger.client import console
-from claviger.client.rpc import pb
 from claviger.server import catchup, reporters
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 LEASE_LIMIT = 'claviger: the user has too many leases'
@@ -251,13 +250,13 @@ def test_copies(cluster):
 
     path = os.path.join(first.dir, 'snapshot')
     cluster.etcdctl('snapshot', 'save', path)
-    dump = catchup.tool('clav_dump', path)[1]
+    dump = claviger.tool('clav_dump', path)[1]
     TAP.ok(
         '"owner":"ann"' in dump and '"prefix":"/a/b/","max_bytes":1000' in dump,
         'clav_dump shows lease owners and prefix limits',
     )
     restored = with_console(Cluster(1, cluster.args)[0])
-    catchup.tool('clav_restore', path, '--data-dir', restored.data)
+    claviger.tool('clav_restore', path, '--data-dir', restored.data)
     check_state(restored.start(), 'after a restore')
     restored.stop()
 

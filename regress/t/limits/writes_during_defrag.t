@@ -4,15 +4,14 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
 members = Cluster(1, args=['--memory-limit=256MiB'])
 one = members[0]
 STEP, BATCH = ('persist-vacuum-step', 'hold'), ('persist-after-batch', 'hold')
-points = injection.Points([STEP, BATCH])
+points = claviger.Points([STEP, BATCH])
 one.env = dict(one.env, **points.env())
 members.start()
 volumes.write(one, 100000, 20 * volumes.MIB)
@@ -28,15 +27,15 @@ def advance(held, point):
     """Let the persist thread continue to the point.  Returns its trigger file."""
     position, armed = os.path.getsize(one.log), points.arm(*point)
     points.disarm(held)
-    members.wait(
-        lambda: point[0] in claviger.log_since(one, position), point[0]
-    )
+    members.wait(lambda: point[0] in one.log_since(position), point[0])
     return armed
 
 
 with ThreadPoolExecutor(1) as pool:
     held = points.arm(*STEP)
-    defragmentation = pool.submit(one.call, 'Maintenance/Defragment', 300)
+    defragmentation = pool.submit(
+        one.call, 'Maintenance/Defragment', timeout=300
+    )
     try:
         members.wait(
             lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation'
@@ -44,7 +43,7 @@ with ThreadPoolExecutor(1) as pool:
         for key, value in values.items():
             one.put(key, value)
             # once this is applied, the put is queued for the tables
-            one.call('KV/DeleteRange', key=b'none')
+            one.delete(b'none')
             held = advance(advance(held, BATCH), STEP)
     except Exception:
         # or the pool would wait for the held call
@@ -58,10 +57,7 @@ with ThreadPoolExecutor(1) as pool:
     )
 one.restart()
 TAP.ok(
-    all(
-        one.call('KV/Range', key=key).kvs[0].value == value
-        for key, value in values.items()
-    ),
+    all(one.range(key).kvs[0].value == value for key, value in values.items()),
     'the values that were put during a defragmentation are intact after a restart',
 )
 TAP.done()

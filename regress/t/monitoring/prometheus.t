@@ -15,8 +15,8 @@ import urllib.request
 import yaml
 
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.deployment import monitoring
-from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 ADDRESS = '127.0.0.1:%d' % claviger.free_port()
@@ -91,7 +91,7 @@ def start_node_exporter():
 def back_up(*options):
     subprocess.run(
         [
-            claviger.BINDIR + '/clav_backup',
+            claviger.program('clav_backup'),
             '--reserve=0',
             '--metrics-file=%s/claviger.prom' % TEXTFILES,
             *options,

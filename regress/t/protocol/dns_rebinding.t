@@ -226,7 +226,7 @@ def test_health_checks():
 
 def test_proxy():
     """A proxy sends the name of its upstream as Host, and no Origin."""
-    server = console.Server()
+    server = claviger.Server(claviger.CHEAP_LOGINS, console=True)
     rules = os.path.join(server.dir, 'hba.conf')
     with open(rules, 'w') as file:
         file.write(
@@ -253,11 +253,11 @@ def test_proxy():
         "without authentication, a proxy's foreign Host is rejected",
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'limit: host_whitelist',
         'the log names host_whitelist as the cause of a rejection',
     )
-    server.set_up()
+    console.set_up(server)
     TAP.equal(
         [proxied(request) for request in (('GET', '/version'), login, RANGE)],
         [200, 200, 400],

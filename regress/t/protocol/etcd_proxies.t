@@ -5,8 +5,7 @@ import socket
 import threading
 
 import claviger
-from claviger.client.rpc import pb
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import ROOT_PASSWORD, Cluster, pb
 
 TAP = claviger.Tap()
 

@@ -6,7 +6,7 @@ import signal
 import urllib.request
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(1)

@@ -806,15 +806,9 @@ def metrics():
         'the process_* metrics have plausible values',
     )
     client = claviger.Client(server)
-    protos = claviger.load_protos()['etcdserverpb']
     versions = ['3.5', '3.5', '3.6', '3.16', '3.05', '4.0', '3.5"', 'x' * 5000]
     for version in versions:
-        client.call(
-            'etcdserverpb.KV/Range',
-            protos.RangeRequest(key=b'a'),
-            protos.RangeResponse,
-            metadata=[('client-api-version', version)],
-        )
+        client.range(b'a', metadata=[('client-api-version', version)])
     client.close()
     _, samples = read()
     seen = {
@@ -1134,7 +1128,7 @@ def settings_of_running_connections():
         server.process.send_signal(signal.SIGHUP)
         claviger.wait_until(
             lambda: re.search(
-                'settings (not )?reloaded', claviger.log_since(server, position)
+                'settings (not )?reloaded', server.log_since(position)
             )
         )
 
@@ -1202,12 +1196,12 @@ def metrics_listener():
 
 
 def tls_and_stop():
-    directory = os.path.join(claviger._tmp, 'certs')
+    directory = claviger.path('certs')
     os.mkdir(directory)
     ca = claviger.make_certificates(directory)
     path = lambda name: os.path.join(directory, name)
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             path('server.crt'),

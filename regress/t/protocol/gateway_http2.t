@@ -10,8 +10,6 @@ import claviger
 from claviger import b64
 
 TAP = claviger.Tap()
-P = claviger.load_protos()
-E = P['etcdserverpb']
 
 
 class Curl:
@@ -155,7 +153,7 @@ def plain():
         'a JSON snapshot is streamed over HTTP/2',
     )
     # many at one time on one connection
-    body = os.path.join(claviger._tmp, 'range.json')
+    body = claviger.path('range.json')
     with open(body, 'w') as file:
         file.write('{"key":"YQ=="}')
     done = subprocess.run(
@@ -183,9 +181,7 @@ def plain():
     # gRPC beside it
     client = claviger.Client(server)
     TAP.equal(
-        client.call(
-            'etcdserverpb.KV/Range', E.RangeRequest(key=b'a'), E.RangeResponse
-        ).count,
+        client.range(b'a').count,
         1,
         'gRPC works on the port that serves JSON over HTTP/2',
     )
@@ -221,12 +217,12 @@ def plain():
 
 
 def tls():
-    directory = os.path.join(claviger._tmp, 'certs')
+    directory = claviger.path('certs')
     os.mkdir(directory)
     path = lambda name: os.path.join(directory, name)
     ca = claviger.make_certificates(directory, 'root', 'alice', 'nobody-known')
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             path('server.crt'),

@@ -61,7 +61,7 @@ def with_certificates(directory, with_auth, cors, names_count=True):
         ]
         + (['--client-cert-auth'] if names_count else [])
         + (['--cors', cors] if cors else []),
-        tls=True,
+        scheme='https',
     ).start()
     browser = Browser(server, directory)
     name = '%s, cors %s%s: ' % (

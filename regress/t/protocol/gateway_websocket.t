@@ -816,7 +816,7 @@ def origins():
                 '--trusted-ca-file',
                 paths[0],
             ],
-            tls=True,
+            scheme='https',
         ).start()
         for path, body in (
             ('user/add', {'name': 'root', 'password': 'r'}),
@@ -869,7 +869,7 @@ def origins():
                 '--key-file',
                 directory + '/server.key',
             ],
-            tls=True,
+            scheme='https',
         ).start()
         TAP.equal(
             opened(

@@ -69,8 +69,6 @@ CALM, FLOW = 11, 3
 def honest_main(path, port, ca):
     """Put and Range in turn; a line for each: when it began, seconds, by how
     much a sleep beside it came late (how starved the machine is), error."""
-    protos = claviger.load_protos()
-    e = protos['etcdserverpb']
     server = type('S', (), {'endpoint': '127.0.0.1:%s' % port})
     client = claviger.Client(server, ca=ca or None)
     # the handshake may need more than one try where its timeout is short
@@ -80,16 +78,8 @@ def honest_main(path, port, ca):
         while True:
             began = time.time()
             try:
-                client.call(
-                    'etcdserverpb.KV/Put',
-                    e.PutRequest(key=b'honest', value=b'%d' % n),
-                    e.PutResponse,
-                )
-                got = client.call(
-                    'etcdserverpb.KV/Range',
-                    e.RangeRequest(key=b'honest'),
-                    e.RangeResponse,
-                )
+                client.put(b'honest', b'%d' % n)
+                got = client.range(b'honest')
                 text = '' if got.kvs[0].value == b'%d' % n else 'old value'
             except Exception as error:  # whatever it is, it is written down
                 text = repr(error).replace('\n', ' ')
@@ -106,8 +96,6 @@ def honest_main(path, port, ca):
 if len(sys.argv) > 1 and sys.argv[1] == 'honest':
     honest_main(*sys.argv[2:5])
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 
 
@@ -669,7 +657,7 @@ class Target:
         args = ['--max-handshakes', '50']
         self.ca = None
         if tls:
-            self.dir = tempfile.mkdtemp(prefix='certs-', dir=claviger._tmp)
+            self.dir = tempfile.mkdtemp(prefix='certs-', dir=claviger.TMP)
             self.ca = claviger.make_certificates(self.dir)
             args += [
                 '--cert-file',
@@ -677,18 +665,16 @@ class Target:
                 '--key-file',
                 self.dir + '/server.key',
             ]
-        self.server = claviger.Server(args, tls=tls).start()
+        self.server = claviger.Server(
+            args, scheme='https' if tls else 'http'
+        ).start()
         self.name = 'TLS' if tls else 'plain'
         self.has_timeouts = None
         self.set_timeouts(False)
         client = claviger.Client(self.server, ca=self.ca)
         grpc.channel_ready_future(client.channel).result(60 * SLOW)
         for i in range(4):
-            client.call(
-                'etcdserverpb.KV/Put',
-                E.PutRequest(key=b'big%d' % i, value=b'b' * 1000000),
-                E.PutResponse,
-            )
+            client.put(b'big%d' % i, b'b' * 1000000)
         client.close()
         self.honest = Honest(self.server, self.ca)
 
@@ -710,8 +696,7 @@ class Target:
             )
         self.server.process.send_signal(signal.SIGHUP)
         assert claviger.wait_until(
-            lambda: 'settings reloaded'
-            in claviger.log_since(self.server, position)
+            lambda: 'settings reloaded' in self.server.log_since(position)
         )
 
     def check_honest(self, name, began):
@@ -862,12 +847,7 @@ def is_let_in(target):
     while time.time() < end:
         client = claviger.Client(target.server, ca=target.ca)
         try:
-            client.call(
-                'etcdserverpb.KV/Range',
-                E.RangeRequest(key=b'honest'),
-                E.RangeResponse,
-                timeout=10,
-            )
+            client.range(b'honest', timeout=10)
             return True
         except grpc.RpcError:  # refused for the moment
             time.sleep(0.2)

@@ -8,7 +8,6 @@ import grpc
 
 import claviger
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
 
 
@@ -35,27 +34,14 @@ def status(endpoint, ca=None):
     server = type('Endpoint', (), {'endpoint': endpoint})
     client = claviger.Client(server, ca=ca)
     try:
-        client.call(
-            'etcdserverpb.Maintenance/Status',
-            E.StatusRequest(),
-            E.StatusResponse,
-            timeout=30,
-        )
+        client.call('Maintenance/Status', timeout=30)
         return 'answered'
     except grpc.RpcError as error:
         return error.code().name
 
 
 def client_urls(server, ca=None):
-    members = (
-        claviger.Client(server, ca=ca)
-        .call(
-            'etcdserverpb.Cluster/MemberList',
-            E.MemberListRequest(),
-            E.MemberListResponse,
-        )
-        .members
-    )
+    members = claviger.Client(server, ca=ca).call('Cluster/MemberList').members
     return [url for member in members for url in member.clientURLs]
 
 
@@ -167,7 +153,7 @@ def chosen_ports():
 
 
 def main():
-    directory = os.path.join(claviger._tmp, 'certificates')
+    directory = claviger.path('certificates')
     os.mkdir(directory)
     ca = claviger.make_certificates(directory)
     tls = [

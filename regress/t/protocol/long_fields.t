@@ -8,12 +8,10 @@ import os
 import re
 
 import grpc
-from google.protobuf.empty_pb2 import Empty
 
 import claviger
-from claviger import error_of
-from claviger.client import jsonclient
-from claviger.client.rpc import token_of
+from claviger import error_of, token_of
+from claviger.client.rpc import RPCS
 from claviger.faults import injection
 
 TAP = claviger.Tap()
@@ -76,16 +74,10 @@ def request_with(request_class, path, size):
 
 def unary_calls():
     """(method, class of its request), from the server's own list."""
-    plain = lambda name: re.sub(r'[._]', '', name).lower()
-    classes = {
-        plain(descriptor.full_name): getattr(module, name)
-        for module in injection.P.values()
-        for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()
-    }
     return [
-        (method, classes[plain(request)])
-        for _, method, kind, request in jsonclient.rpcs()
-        if kind == 'RPC_UNARY'
+        (rpc.path, rpc.request)
+        for rpc in RPCS.values()
+        if rpc.kind == 'RPC_UNARY'
     ]
 
 
@@ -98,7 +90,7 @@ def sweep(client):
         ):
             error = error_of(
                 lambda: client.call(
-                    method, request_with(request_class, path, size), Empty
+                    method, request_with(request_class, path, size)
                 )
             )
             ncalls += 1
@@ -115,7 +107,7 @@ def sweep(client):
 
 
 def main():
-    audit = os.path.join(claviger._tmp, 'audit')
+    audit = claviger.path('audit')
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=' + audit]
     ).start()
@@ -132,7 +124,7 @@ def main():
             unanswered,
         )
         TAP.equal(
-            DEATH.findall(claviger.log_since(server, position)),
+            DEATH.findall(server.log_since(position)),
             [],
             'no process dies from oversized fields',
         )

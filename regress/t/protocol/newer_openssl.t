@@ -29,7 +29,7 @@ def main():
     ca = certs.Authority()
     files = {name: ca.issue(name) for name in ('server', 'alice')}
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             files['server'][0],
@@ -70,7 +70,7 @@ def main():
         TAP.ok(
             '"health":"true"' in done.stdout,
             'a client certificate is accepted with TLS ' + version,
-            done.stderr + claviger.log_since(server, 0),
+            done.stderr + server.log_since(0),
         )
     server.stop()
 

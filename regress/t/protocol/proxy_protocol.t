@@ -9,16 +9,16 @@ import socket
 import struct
 
 import claviger
-from claviger import wait_until
+from claviger import path, wait_until, write
 from claviger.client import console
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 BALANCER, STRANGER = '127.0.0.2', '127.0.0.3'
 CLIENT, BARRED = '192.0.2.7', '198.51.100.1'
 PLAIN_PORT, WEB_PORT, METRICS_PORT = (claviger.free_port() for _ in range(3))
-SERVER = console.Server(
-    [
+SERVER = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--load-balancers=' + BALANCER,
         '--listen-web=http://127.0.0.1:%d' % WEB_PORT,
         '--listen-metrics-urls=http://127.0.0.1:%d' % METRICS_PORT,
@@ -32,7 +32,8 @@ SERVER = console.Server(
         + path('audit'),
         '--module-timeout=60s',
         '--config-file=' + path('conf'),
-    ]
+    ],
+    console=True,
 )
 SERVER.args.append(
     '--listen-client-urls=%s,http://127.0.0.1:%d' % (SERVER.url, PLAIN_PORT)
@@ -104,7 +105,7 @@ def address_seen(sock):
 
 
 def is_logged(text):
-    return wait_until(lambda: text in claviger.log_since(SERVER, 0))
+    return wait_until(lambda: text in SERVER.log_since(0))
 
 
 def test_headers():
@@ -319,7 +320,7 @@ write(
     'handshake_timeout = "10m"; proxy_protocol_ports = "%d, %d,%d,%d";'
     % (SERVER.port, SERVER.console_port, WEB_PORT, METRICS_PORT),
 )
-SERVER.start().set_up()
+console.set_up(SERVER.start())
 ROOT = console.Client(SERVER)
 test_headers()
 test_forgery()

@@ -7,22 +7,23 @@ import socket
 import subprocess
 
 import claviger
-from claviger import wait_until
+from claviger import path, wait_until, write
 from claviger.client import console
-from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 BALANCER, BARRED = '127.0.0.2', '127.0.0.9'
 CA = claviger.make_certificates(path(''))
 TLS_PORT, HTTP_PORT = claviger.free_port(), claviger.free_port()
-SERVER = console.Server(
-    [
+SERVER = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--load-balancers=' + BALANCER,
         '--cert-file=' + path('server.crt'),
         '--key-file=' + path('server.key'),
         '--hba-file='
         + write('hba', 'host all 127.0.0.1/32 password\nlocal all password\n'),
-    ]
+    ],
+    console=True,
 )
 TARGETS = {
     'http': SERVER.port,
@@ -112,7 +113,7 @@ def login(url, source='127.0.0.1'):
     )[1]
 
 
-SERVER.start().set_up()
+console.set_up(SERVER.start())
 proxies = start_proxies()
 TAP.ok(
     wait_until(
@@ -157,11 +158,7 @@ TAP.equal(
     '200',
     "a login succeeds through nginx's proxy_pass with the upstream's name as Host",
 )
-TAP.unlike(
-    claviger.log_since(SERVER, 0),
-    'limit: ',
-    'no proxied connection hits a limit',
-)
+TAP.unlike(SERVER.log_since(0), 'limit: ', 'no proxied connection hits a limit')
 for process in proxies:
     process.terminate()
     process.wait()

@@ -1,13 +1,11 @@
 #!/usr/bin/python3
 """Every kind of connection sends a TCP keepalive probe after 30 s, according to
 the kernel's timers."""
-import os
 import socket
 import subprocess
 
 import claviger
-from claviger import sends_keepalives
-from claviger.server.cluster import Cluster
+from claviger import Cluster, sends_keepalives
 
 TAP = claviger.Tap()
 LISTENERS = {
@@ -51,8 +49,7 @@ for tool, argument in ('clavsql', 'host=127.0.0.1 port=%d'), (
     with socket.create_server(('127.0.0.1', 0)) as silent:
         port = silent.getsockname()[1]
         with subprocess.Popen(
-            [os.path.join(claviger.BINDIR, tool), argument % port],
-            stdout=subprocess.DEVNULL,
+            [claviger.program(tool), argument % port], stdout=subprocess.DEVNULL
         ) as process:
             TAP.ok(sends_keepalives(remote=port), tool + ' probes its server')
             process.kill()

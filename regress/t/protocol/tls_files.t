@@ -14,9 +14,10 @@ import grpc
 
 import claviger
 from claviger.auth import certs
+from claviger.client import watch
 
 TAP = claviger.Tap()
-DIRECTORY = os.path.join(claviger._tmp, 'certs')
+DIRECTORY = claviger.path('certs')
 
 
 def at(name):
@@ -91,7 +92,7 @@ def served(server):
 
 
 def lines(server, text):
-    return len(re.findall(text, claviger.log_since(server, 0)))
+    return len(re.findall(text, server.log_since(0)))
 
 
 def renewal():
@@ -103,7 +104,7 @@ def renewal():
         crl='nobody.crl',
     )
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=['--client-cert-auth']
         + volume.args(
             cert_file='crt',
@@ -180,7 +181,7 @@ def renewal():
     )
 
     alice, bob = (
-        claviger.Watcher(server, DIRECTORY, name) for name in ('alice', 'bob')
+        watch.Watcher(server, DIRECTORY, name) for name in ('alice', 'bob')
     )
     volume.put(
         crt='second.crt', key='second.key', ca='ca.crt', crl='alice-late.crl'
@@ -202,7 +203,7 @@ def renewal():
 def reloads():
     volume = Volume('reloads', cert='first.crt', key='first.key', ca='ca.crt')
     server = claviger.Server(
-        args=volume.args(cert_file='cert', key_file='key'), tls=True
+        args=volume.args(cert_file='cert', key_file='key'), scheme='https'
     ).start()
 
     def replaces_context(**settings):
@@ -311,7 +312,7 @@ def dates():
     )
     metrics = claviger.free_port()
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--client-cert-auth',
             '--listen-metrics-urls',
@@ -335,7 +336,7 @@ def dates():
     )
     check = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'claviger'),
+            claviger.program('claviger'),
             '--check',
             '--data-dir',
             server.data,
@@ -404,7 +405,7 @@ def auto_tls():
     """A certificate of the server's own, where etcd keeps it, and the same
     after a restart."""
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=['--auto-tls', '--peer-auto-tls', '--self-signed-cert-validity=2'],
     ).start()
     own = os.path.join(server.data, 'fixtures', 'client', 'cert.pem')

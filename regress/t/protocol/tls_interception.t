@@ -9,7 +9,6 @@ import sys
 import claviger
 from claviger import b64
 from claviger.auth import certs
-from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -71,7 +70,9 @@ def successful_attacks(has_tls):
         if has_tls
         else []
     )
-    server = claviger.Server(args, tls=has_tls).start()
+    server = claviger.Server(
+        args, scheme='https' if has_tls else 'http'
+    ).start()
     client = claviger.Client(server, CA.ca if has_tls else None)
     # a character of the value; in TLS 1.3, the type of the record and a tag of
     # 16 bytes follow the request
@@ -86,7 +87,7 @@ def successful_attacks(has_tls):
         return next(
             (
                 (kv.version, kv.value.decode())
-                for kv in call(client, 'KV/Range', key=name.encode()).kvs
+                for kv in client.range(name.encode()).kvs
             ),
             (0, VALUE),
         )

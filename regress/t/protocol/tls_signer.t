@@ -16,7 +16,7 @@ from claviger.auth import keytrace
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
-DIRECTORY = os.path.join(claviger._tmp, 'keys')
+DIRECTORY = claviger.path('keys')
 KINDS = {
     'rsa': ['rsa:2048'],
     'rsa-pss': ['rsa-pss', '-pkeyopt', 'rsa_keygen_bits:2048'],
@@ -151,9 +151,7 @@ def memory(server):
         # a backend loads the certificates again with the settings
         position = os.path.getsize(server.log)
         server.process.send_signal(signal.SIGHUP)
-        wait_until(
-            lambda: 'settings reloaded' in claviger.log_since(server, position)
-        )
+        wait_until(lambda: 'settings reloaded' in server.log_since(position))
         TAP.ok(session.is_served(), 'a TLS connection survives a reload')
         if not privileges.may_inspect(
             TAP, 'searching the processes for the %s key' % kind
@@ -237,7 +235,7 @@ def death(server):
     )
     TAP.ok(
         not os.path.exists(trigger)
-        and 'signer-request-taken fires' in claviger.log_since(server, 0),
+        and 'signer-request-taken fires' in server.log_since(0),
         'the injection point has killed the signer during a request',
     )
 
@@ -250,9 +248,7 @@ def configure(server, handshake_timeout, worker_stall_timeout):
             % (handshake_timeout, worker_stall_timeout)
         )
     server.process.send_signal(signal.SIGHUP)
-    assert wait_until(
-        lambda: 'settings reloaded' in claviger.log_since(server, position)
-    )
+    assert wait_until(lambda: 'settings reloaded' in server.log_since(position))
 
 
 def standstill(server):
@@ -272,10 +268,10 @@ def standstill(server):
     TAP.ok(
         wait_until(
             lambda: 'the signer did not return a signature'
-            in claviger.log_since(server, 0)
+            in server.log_since(0)
         ),
         'the log says that the signer returned no signature',
-        claviger.log_since(server, 0)[-1500:],
+        server.log_since(0)[-1500:],
     )
     TAP.ok(
         session.is_served(),
@@ -299,7 +295,7 @@ def refusal():
     """A client for whom there is no slot gets a handshake, too, and so the
     reason."""
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             at('server.crt'),
@@ -330,7 +326,7 @@ def main():
     make_keys()
     use('rsa')
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         env={'CLAVIGER_INJECT': 'signer-request-taken?%s=kill' % at('trigger')},
         args=['--cert-file', at('server.crt'), '--key-file', at('server.key')],
     )

@@ -6,11 +6,9 @@ import os
 import threading
 
 import claviger
-from claviger.auth import access
-from claviger.client.rpc import pb
+from claviger import Tap, pb
 from claviger.server.catchup import FLAGS, forget_log, put_uncommitted, wait_log
 from claviger.storage.archives import (
-    Tap,
     archiving,
     contents,
     entries,
@@ -23,7 +21,11 @@ from claviger.storage.archives import (
 
 TAP = Tap()
 cluster = archiving(
-    3, FLAGS + ['--archive-timeout=50ms'], links=True, kind=access.Member
+    3,
+    FLAGS + ['--archive-timeout=50ms'],
+    links=True,
+    console=True,
+    points=[claviger.HOLD],
 )
 cluster.start()
 ARCHIVE = cluster.archive
@@ -40,7 +42,7 @@ def test_refused_entry():
     Apply refuses the put."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     alarm = {'memberID': leader.id, 'alarm': pb.NOSPACE}
-    held = follower.points.arm(*access.HOLD)
+    held = follower.points.arm(*claviger.HOLD)
     leader.call('Maintenance/Alarm', action=pb.AlarmRequest.ACTIVATE, **alarm)
     base = save(leader)
     client = threading.Thread(
@@ -80,7 +82,7 @@ def test_deposed_leader():
     cluster.leader(rest).put('committed', 'x')
     forget_log(rest)
     want = state(rest[0])
-    TAP.says(
+    TAP.contains(
         recover(base[old], ARCHIVE),
         'Add --timeline',
         "recovery from only a dead member's timeline asks for --timeline",
@@ -105,7 +107,7 @@ def test_deposed_leader():
         metric(old, 'last_gap_time_seconds') > 0,
         'a member that has fetched a snapshot reports the gap in its archive',
     )
-    TAP.says(
+    TAP.contains(
         recover(base[old], ARCHIVE),
         'lacks entries',
         'recovery from a timeline with a gap is refused',
@@ -150,12 +152,12 @@ def test_other_cluster():
         and 'timeline' not in summary(base),
         'without archiving there is no spool, and snapshots keep their format',
     )
-    TAP.says(
+    TAP.contains(
         recover(base, ARCHIVE),
         'not from a member that was archiving',
         'recovery from a snapshot taken without archiving needs --timeline',
     )
-    TAP.says(
+    TAP.contains(
         recover(base, ARCHIVE, '--timeline', entries(ARCHIVE)[0]['timeline']),
         'another cluster',
         'the archive of another cluster is refused',

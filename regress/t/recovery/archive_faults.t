@@ -5,9 +5,9 @@ crash loses no entry."""
 import os
 
 import claviger
+from claviger import Tap
 from claviger.server.catchup import wait_log
 from claviger.storage.archives import (
-    Tap,
     archiving,
     contents,
     entries,
@@ -103,7 +103,7 @@ def test_hanging():
     one.start()
     for _ in range(12):
         one.put('big', 'x' * 10000)
-    TAP.says(
+    TAP.contains(
         one.log_text(),
         'archive_max_pending_bytes has been reached',
         'writes continue past archive_max_pending_bytes while the archive hangs',
@@ -122,7 +122,7 @@ def test_hanging():
     later = save(one)
     one.put('after the gap', 'x')
     is_complete(later, 'a new snapshot makes the archive usable again')
-    TAP.says(
+    TAP.contains(
         recover(base, ARCHIVE),
         'lacks entries',
         'recovery across a gap in the archive is refused',
@@ -133,7 +133,7 @@ def test_full_data_disk():
     base = save(one)
     arm('spool-before-write', 'error:28')
     one.put('not spooled', 'x')
-    TAP.says(
+    TAP.contains(
         one.log_text(),
         '": No space left',
         'a failed write to the spool is logged',
@@ -144,7 +144,7 @@ def test_full_data_disk():
         step=0.2,
     )
     wait_archived(one)
-    TAP.says(
+    TAP.contains(
         recover(base, ARCHIVE),
         'lacks entries',
         'a failed write to the spool leaves a gap that recovery detects',

@@ -11,8 +11,8 @@ import subprocess
 import sys
 
 import claviger
+from claviger import Cluster
 from claviger.faults import powercut
-from claviger.server.cluster import Cluster
 from claviger.storage.archives import contents, files, recover, save
 
 if claviger.SANITIZER:

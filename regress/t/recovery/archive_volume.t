@@ -3,9 +3,10 @@
 directory."""
 import os
 
+from claviger import Tap
 from claviger.client.rpc import padded_txn
 from claviger.storage import volumes
-from claviger.storage.archives import Tap, archiving, metric, wait_archived
+from claviger.storage.archives import archiving, metric, wait_archived
 from claviger.storage.volumes import MIB
 
 TAP = Tap()
@@ -29,7 +30,7 @@ with volumes.mounted(one, 140):
         '',
         'writes succeed on a small volume while the archive is missing',
     )
-    TAP.says(
+    TAP.contains(
         one.log_text(),
         'the volume has too little free space',
         'the log says why the archive has a gap',

@@ -77,7 +77,7 @@ TAP.equal(
     'auth records that authentication is disabled',
 )
 TAP.unlike(
-    str(users) + claviger.log_since(server, 0),
+    str(users) + server.log_since(0),
     'same-secret',
     'neither authUsers nor the server log contains a password',
 )

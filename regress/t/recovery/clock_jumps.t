@@ -1,22 +1,17 @@
 #!/usr/bin/python3
-# check-long: no asan
 """The clock of the day jumps under a running server, by seconds and by decades,
 forward and back, and all processes are stopped for a while, as when a machine
 is suspended: no request fails, no token ends before its time, permissions stay
 as they are, and a start under a wrong clock finds all that was acknowledged."""
 import datetime
 import os
-import struct
 import time
 
 import grpc
 
 import claviger
-from claviger import error_of, raft_worker
-from claviger.client import rpc
-from claviger.client.rpc import get, put
+from claviger import error_of, raft_worker, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 ARGS = [
@@ -43,23 +38,6 @@ JUMPS = (
 )
 
 
-class Clock:
-    def __init__(self):
-        self.path = os.path.join(claviger._tmp, 'clock')
-        with open(self.path, 'wb') as file:
-            file.write(bytes(8))
-
-    def env(self):
-        return {
-            'LD_PRELOAD': claviger.CLOCKJUMP,
-            'CLOCKJUMP_CONTROL': self.path,
-        }
-
-    def set(self, seconds):
-        with open(self.path, 'r+b', buffering=0) as file:
-            file.write(struct.pack('=q', seconds))
-
-
 def year_at(seconds):
     return (
         '%04d-'
@@ -78,23 +56,23 @@ def check_running(server, clock, token, acknowledged):
         clock.set(seconds)
         position = os.path.getsize(server.log)
         before = writers.count()
-        went_on = wait_for(
+        went_on = wait_until(
             lambda: writers.errors or writers.count() >= before + 100, 60
         )
         root = claviger.Client(server, token=token)
         # it logs a line that bears the time
-        wrong = error_of(lambda: rpc.token_of(server, 'root', 'wrong'))
+        wrong = error_of(lambda: claviger.token_of(server, 'root', 'wrong'))
         alice = claviger.Client(
-            server, token=rpc.token_of(server, 'alice', 'alice')
+            server, token=claviger.token_of(server, 'alice', 'alice')
         )
         problems = [
             p
             for p in (
                 writers.errors,
                 not went_on and 'the writers stand still',
-                error_of(lambda: get(root, b'k')),
-                error_of(lambda: put(alice, b'a', b'x')),
-                error_of(lambda: put(alice, b'b', b'x')) != DENIED
+                error_of(lambda: root.range(b'k')),
+                error_of(lambda: alice.put(b'a', b'x')),
+                error_of(lambda: alice.put(b'b', b'x')) != DENIED
                 and 'not denied',
                 wrong is None and 'a wrong password was taken',
                 raft_worker(server) != worker and 'the raft worker died',
@@ -103,7 +81,7 @@ def check_running(server, clock, token, acknowledged):
         ]
         root.close()
         alice.close()
-        text = claviger.log_since(server, position)
+        text = server.log_since(position)
         if not any(
             year_at(when + seconds) in text for when in (began, time.time())
         ):
@@ -120,10 +98,10 @@ def check_running(server, clock, token, acknowledged):
 def check_suspended(server, token, acknowledged):
     """Stopped for longer than an election takes."""
     writers = injection.Writers(server, 4, b'v/', token=token)
-    wait_for(lambda: writers.errors or writers.count() > 50)
+    wait_until(lambda: writers.errors or writers.count() > 50)
     injection.suspend(server, 3)
     before = writers.count()
-    went_on = wait_for(
+    went_on = wait_until(
         lambda: writers.errors or writers.count() >= before + 100, 60
     )
     acknowledged += writers.end()
@@ -143,7 +121,7 @@ def check_starting(server, clock, acknowledged):
         server.kill9()
         clock.set(seconds)
         server.start()
-        token = rpc.token_of(server, 'root', 'root')
+        token = claviger.token_of(server, 'root', 'root')
         client = claviger.Client(server, token=token)
         missing = injection.missing_of(
             client, [pair for pair in acknowledged if pair[0].startswith(b'w/')]
@@ -155,7 +133,7 @@ def check_starting(server, clock, acknowledged):
         )[0]
         clock.set(0)
         TAP.ok(
-            not missing and error_of(lambda: put(client, b'k', b'x')) is None,
+            not missing and error_of(lambda: client.put(b'k', b'x')) is None,
             'a restart with the clock %s keeps all %d acknowledged puts, and a token stays valid '
             'when the clock is corrected' % (name, len(acknowledged)),
             missing[:3],
@@ -164,13 +142,10 @@ def check_starting(server, clock, acknowledged):
 
 
 def main():
-    if claviger.SANITIZER:
-        print('1..0 # SKIP sanitizers want to be loaded first')
-        return
-    clock = Clock()
-    server = claviger.Server(args=ARGS, env=clock.env()).start()
+    server = claviger.Server(ARGS, clock=0).start()
+    clock = server.clock
     injection.set_up_auth(server)
-    token = rpc.token_of(server, 'root', 'root')
+    token = claviger.token_of(server, 'root', 'root')
     acknowledged = []
     check_running(server, clock, token, acknowledged)
     check_suspended(server, token, acknowledged)

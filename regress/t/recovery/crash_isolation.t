@@ -21,11 +21,9 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, raft_worker
-from claviger.client import console, rpc
-from claviger.client.rpc import get, put
+from claviger import error_of, pb, raft_worker, wait_until
+from claviger.client import console
 from claviger.faults import injection
-from claviger.faults.injection import KV, E, wait_for
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
@@ -68,9 +66,13 @@ CRASHES = ('kill', 'abort')
 random.seed(int(os.environ.get('SEED', '1')))
 
 
-PUT, RANGE, LOGIN = KV + 'Put', KV + 'Range', injection.AU + 'Authenticate'
+PUT, RANGE, LOGIN = (
+    'etcdserverpb.KV/Put',
+    'etcdserverpb.KV/Range',
+    'etcdserverpb.Auth/Authenticate',
+)
 LEASE, WATCH = 'etcdserverpb.Lease/', 'etcdserverpb.Watch/Watch'
-LOGIN_REQUEST = E.AuthenticateRequest(name='root', password='root')
+LOGIN_REQUEST = pb.AuthenticateRequest(name='root', password='root')
 
 
 class Victim(injection.Raw):
@@ -78,15 +80,15 @@ class Victim(injection.Raw):
 
     def __init__(self, server, token):
         super().__init__(server, token)
-        if not self.wait(self.send(RANGE, E.RangeRequest(key=b'k'))):
+        if not self.wait(self.send(RANGE, pb.RangeRequest(key=b'k'))):
             raise RuntimeError('a new connection was not served')
         self.pid = claviger.backend_of(server, self.socket)
 
     def send_all(self):
         """Requests of all kinds at one time; nobody waits for their answers."""
-        self.send(PUT, E.PutRequest(key=b'victim', value=VALUE))
-        self.send(RANGE, E.RangeRequest(key=b'\0', range_end=b'\0', limit=50))
-        self.send(PUT, E.PutRequest(key=b'victim2', value=VALUE * 100))
+        self.send(PUT, pb.PutRequest(key=b'victim', value=VALUE))
+        self.send(RANGE, pb.RangeRequest(key=b'\0', range_end=b'\0', limit=50))
+        self.send(PUT, pb.PutRequest(key=b'victim2', value=VALUE * 100))
         self.send(LOGIN, LOGIN_REQUEST)
 
     def send_streams(self):
@@ -94,16 +96,16 @@ class Victim(injection.Raw):
         snapshot."""
         self.send(
             WATCH,
-            E.WatchRequest(
-                create_request=E.WatchCreateRequest(key=b'\0', range_end=b'\0')
+            pb.WatchRequest(
+                create_request=pb.WatchCreateRequest(key=b'\0', range_end=b'\0')
             ),
             False,
         )
-        self.send(LEASE + 'LeaseGrant', E.LeaseGrantRequest(TTL=2))
+        self.send(LEASE + 'LeaseGrant', pb.LeaseGrantRequest(TTL=2))
         self.send(
-            LEASE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=1), False
+            LEASE + 'LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=1), False
         )
-        self.send('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest())
+        self.send('etcdserverpb.Maintenance/Snapshot', pb.SnapshotRequest())
 
     def is_gone(self):
         """The client sees the end of its connection."""
@@ -202,7 +204,7 @@ def crash_at(server, points, point, token):
         gone = victim.is_gone()
     victim.close()
     # a process that ends by itself passes its last point after the connection
-    fired = wait_for(lambda: not os.path.exists(armed)) and not points.disarm(
+    fired = wait_until(lambda: not os.path.exists(armed)) and not points.disarm(
         armed
     )
     return fired and gone
@@ -211,7 +213,7 @@ def crash_at(server, points, point, token):
 def use_all_slots(server, name):
     """Each of max_connections can be had at one time, and works.  Root would
     never be refused."""
-    token = rpc.token_of(server, 'alice', 'alice')
+    token = claviger.token_of(server, 'alice', 'alice')
     TAP.ok(
         injection.only_worker_left(server),
         '%s: all earlier backends have exited' % name,
@@ -219,11 +221,11 @@ def use_all_slots(server, name):
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
     errors = [
         e
-        for e in (error_of(lambda: put(c, b'all slots', b'x')) for c in clients)
+        for e in (error_of(lambda: c.put(b'all slots', b'x')) for c in clients)
         if e
     ]
     more = claviger.Client(server, token=token)
-    refused = error_of(lambda: put(more, b'all slots', b'x'))
+    refused = error_of(lambda: more.put(b'all slots', b'x'))
     more.close()
     for client in clients:
         client.close()
@@ -246,7 +248,7 @@ def use_all_slots(server, name):
 
 def put_one(server, token):
     client = claviger.Client(server, token=token)
-    revision = put(client, b'one', b'x')
+    revision = client.put(b'one', b'x').header.revision
     client.close()
     return revision
 
@@ -256,22 +258,14 @@ def empty_store(server, token):
     for the memory.  (Bytes that wait for readers, bytes used at all)"""
     client = claviger.Client(server, token=token)
     for _ in range(200):
-        put(client, b'turnover', os.urandom(100000))
-    client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'\0', range_end=b'\0'),
-        E.DeleteRangeResponse,
-    )
+        client.put(b'turnover', os.urandom(100000))
+    client.delete(b'\0', range_end=b'\0')
     # a compaction keeps deletions of its own revision, for watches that begin
     # there
-    revision = put(client, b'after', b'x')
-    client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=revision),
-        E.CompactionResponse,
-    )
+    revision = client.put(b'after', b'x').header.revision
+    client.call('KV/Compact', revision=revision)
     client.close()
-    wait_for(
+    wait_until(
         lambda: claviger.metric(server, 'claviger_store_keys') == 1
         and claviger.metric(server, 'claviger_store_retired_bytes')
         < STORE_SLACK_BYTES,
@@ -318,7 +312,7 @@ def check_descriptors(server, before):
         return not leaked
 
     TAP.ok(
-        wait_for(are_closed, step=0.1),
+        wait_until(are_closed, step=0.1),
         'the raft worker and the postmaster leak no file descriptors',
         leaked,
     )
@@ -353,7 +347,7 @@ def under_load(server, points, kills, one_kill):
 
 
 def check_backends():
-    points = injection.Points(
+    points = claviger.Points(
         [(p, a) for p in ALL + IN_TOKEN for a in CRASHES]
         + [('hash-taken', 'hold'), LOAD_IS_SERVED]
     )
@@ -375,7 +369,7 @@ def check_backends():
     server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
     server.start()
     injection.set_up_auth(server)
-    token = rpc.token_of(server, 'root', 'root')
+    token = claviger.token_of(server, 'root', 'root')
     worker = raft_worker(server)
     use_all_slots(server, 'before the crashes')
     # twice: files and heap grow with the first, too
@@ -388,7 +382,7 @@ def check_backends():
     follower.last = put_one(server, token) - 1
     follower.begin()
     # the load knows its own by what comes after it has begun
-    wait_for(lambda: follower.streams)
+    wait_until(lambda: follower.streams)
     start = time.time()
     missed, requests, failures = under_load(
         server, points, KILLS, lambda: not kill_at_random(server, token)
@@ -450,9 +444,9 @@ def authenticator(server):
 def check_authenticator(server, points):
     """The next authenticator takes over the logins of a dead one, and clients
     notice nothing."""
-    token = rpc.token_of(server, 'root', 'root')
+    token = claviger.token_of(server, 'root', 'root')
     writers = injection.Writers(server, 4, token=token)
-    wait_for(
+    wait_until(
         lambda: writers.errors
         or min(len(one) for one in writers.acknowledged) > 0
     )
@@ -467,7 +461,7 @@ def check_authenticator(server, points):
         logins = [
             threading.Thread(
                 target=lambda: results.append(
-                    error_of(lambda: rpc.token_of(server, 'root', 'root'))
+                    error_of(lambda: claviger.token_of(server, 'root', 'root'))
                 )
             )
             for _ in range(3)
@@ -476,10 +470,8 @@ def check_authenticator(server, points):
             thread.start()
         victim = authenticator(server)
         # one is computed, two wait
-        wait_for(
-            lambda: claviger.log_since(server, position).count('hash-taken') > 0
-        )
-        assert wait_for(
+        wait_until(lambda: server.log_since(position).count('hash-taken') > 0)
+        assert wait_until(
             lambda: observer.value(
                 "SELECT count(*) FROM sessions WHERE wait = 'authenticator'"
             )
@@ -490,7 +482,9 @@ def check_authenticator(server, points):
         for thread in logins:
             thread.join()
         errors += results
-        again.append(error_of(lambda: rpc.token_of(server, 'root', 'root')))
+        again.append(
+            error_of(lambda: claviger.token_of(server, 'root', 'root'))
+        )
     observer.close()
     acknowledged = writers.end()
     TAP.equal(
@@ -511,9 +505,9 @@ def check_authenticator(server, points):
 
 def check_tokens_survive(server, points):
     """The authenticator dies in the middle of a login: no token is lost."""
-    tokens = [rpc.token_of(server, 'root', 'root') for _ in range(5)]
+    tokens = [claviger.token_of(server, 'root', 'root') for _ in range(5)]
     writers = injection.Writers(server, 4, token=tokens[0])
-    wait_for(
+    wait_until(
         lambda: writers.errors
         or min(len(one) for one in writers.acknowledged) > 0
     )
@@ -521,11 +515,11 @@ def check_tokens_survive(server, points):
     for _ in range(5):
         victim = authenticator(server)
         armed = points.arm('login-applied', random.choice(CRASHES), victim)
-        error_of(lambda: rpc.token_of(server, 'root', 'root'))
-        fired += wait_for(
+        error_of(lambda: claviger.token_of(server, 'root', 'root'))
+        fired += wait_until(
             lambda: authenticator(server) not in (None, victim)
         ) and not points.disarm(armed)
-        tokens.append(rpc.token_of(server, 'root', 'root'))
+        tokens.append(claviger.token_of(server, 'root', 'root'))
     acknowledged = writers.end()
     TAP.equal(
         (fired, writers.errors),
@@ -535,7 +529,7 @@ def check_tokens_survive(server, points):
     )
     TAP.equal(
         [
-            error_of(lambda: get(claviger.Client(server, token=t), b'k'))
+            error_of(lambda: claviger.Client(server, token=t).range(b'k'))
             for t in tokens
         ],
         [None] * 10,
@@ -545,19 +539,15 @@ def check_tokens_survive(server, points):
 
 def check_stopped(server):
     """Not dead, but it does not go on either: only logins wait for it."""
-    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+    root = claviger.Client(
+        server, token=claviger.token_of(server, 'root', 'root')
+    )
     # a read would not wait for the session authorization
-    put(root, b'k', b'v')
+    root.put(b'k', b'v')
     victim = authenticator(server)
     os.kill(victim, signal.SIGSTOP)
-    changed = error_of(
-        lambda: root.call(
-            injection.AU + 'UserDelete',
-            E.AuthUserDeleteRequest(name='alice'),
-            E.AuthUserDeleteResponse,
-        )
-    )
-    written = error_of(lambda: put(root, b'k', b'v'))
+    changed = error_of(lambda: root.call('Auth/UserDelete', name='alice'))
+    written = error_of(lambda: root.put(b'k', b'v'))
     os.kill(victim, signal.SIGCONT)
     TAP.equal(
         (changed, written),
@@ -565,7 +555,7 @@ def check_stopped(server):
         'while the authenticator is stopped, users can be deleted and keys written',
     )
     TAP.equal(
-        error_of(lambda: rpc.token_of(server, 'root', 'root')),
+        error_of(lambda: claviger.token_of(server, 'root', 'root')),
         None,
         'logins succeed after the stopped authenticator is resumed',
     )
@@ -581,11 +571,9 @@ def check_after(server, token, worker, before, files_before, store_before):
     # the store also holds the tokens of the victims' logins, until a new
     # password revokes them
     claviger.Client(server, token=token).call(
-        injection.AU + 'UserChangePassword',
-        E.AuthUserChangePasswordRequest(name='root', password='root'),
-        E.AuthUserChangePasswordResponse,
+        'Auth/UserChangePassword', name='root', password='root'
     )
-    store_after = empty_store(server, rpc.token_of(server, 'root', 'root'))
+    store_after = empty_store(server, claviger.token_of(server, 'root', 'root'))
     TAP.ok(
         store_after[0] < STORE_SLACK_BYTES,
         'crashed backends leave no pin that keeps the store from freeing memory',
@@ -601,7 +589,9 @@ def check_after(server, token, worker, before, files_before, store_before):
     )
     use_all_slots(server, 'after the crashes')
     TAP.ok(
-        wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
+        wait_until(
+            lambda: claviger.metric(server, 'claviger_watch_ranges') == 0
+        ),
         'the watch ranges of crashed backends are released',
     )
     TAP.equal(
@@ -638,18 +628,18 @@ def check_tls():
     # the first passage is after the server's answer to the hello, the second at
     # the end
     names = ('tls-handshake', 'tls-handshake@2')
-    points = injection.Points([(n, a) for n in names for a in CRASHES])
+    points = claviger.Points([(n, a) for n in names for a in CRASHES])
     directory = points.dir
     cert, key = injection.self_signed(directory)
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],
         env=points.env(),
     ).start()
     trust = ssl.create_default_context(cafile=cert)
     writers = [claviger.Client(server, ca=cert) for _ in range(3)]
     for client in writers:
-        put(client, b'a', b'b')
+        client.put(b'a', b'b')
     n = max(20, KILLS // 10)
     fired = tries = 0
     # both passages become one when the client is faster than the server's next
@@ -672,7 +662,7 @@ def check_tls():
                 gone = True
         fired += not points.disarm(armed) and gone
         for other in writers:
-            put(other, b'a', b'%d' % tries)
+            other.put(b'a', b'%d' % tries)
     TAP.equal(
         fired,
         n,
@@ -681,12 +671,12 @@ def check_tls():
     )
     # the raft worker and the writers
     TAP.ok(
-        wait_for(lambda: len(claviger.children(server)) == 4),
+        wait_until(lambda: len(claviger.children(server)) == 4),
         'all crashed backends have been reaped',
     )
     more = [claviger.Client(server, ca=cert) for _ in range(5)]
     TAP.equal(
-        [error_of(lambda: put(c, b'x', b'y')) for c in more],
+        [error_of(lambda: c.put(b'x', b'y')) for c in more],
         [None] * 5,
         'all connection slots can be used after crashes in TLS handshakes',
     )

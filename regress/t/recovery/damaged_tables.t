@@ -11,8 +11,8 @@ import os
 import re
 
 import claviger
+from claviger import Cluster
 from claviger.server import reporters
-from claviger.server.cluster import Cluster
 from claviger.storage import logfiles, tablefiles
 from claviger.storage.encryption import (
     CONVERT,
@@ -64,7 +64,7 @@ def change_all_tables(member, user):
 def state(member):
     """The keys, users, roles and leases."""
     return (
-        list(member.call('KV/Range', key=b'\0', range_end=b'\0').kvs),
+        list(member.range(b'\0', range_end=b'\0').kvs),
         list(member.call('Auth/UserList').users),
         {
             role: list(member.call('Auth/RoleGet', role=role).perm)

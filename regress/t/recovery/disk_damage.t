@@ -10,11 +10,8 @@ import struct
 import subprocess
 
 import claviger
-from claviger import error_of, log_since
-from claviger.client import rpc
-from claviger.client.rpc import get, put
+from claviger import error_of, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import wait_for
 from claviger.harness import privileges
 from claviger.storage import volumes
 
@@ -37,7 +34,7 @@ def start_refused(server, name, *patterns):
         started = False
     status = server.process.poll() if server.process else None
     server.kill9()
-    text = log_since(server, position)
+    text = server.log_since(position)
     ok = (
         not started
         and status not in (None, 0)
@@ -55,9 +52,9 @@ def start_refused(server, name, *patterns):
 def read_state(server, token_user='root'):
     """The state of the server, read by root."""
     client = claviger.Client(
-        server, token=rpc.token_of(server, token_user, token_user)
+        server, token=claviger.token_of(server, token_user, token_user)
     )
-    kvs = get(client, b'\0', range_end=b'\0')
+    kvs = client.range(b'\0', range_end=b'\0')
     state = (
         [(kv.key, kv.value, kv.mod_revision) for kv in kvs.kvs],
         injection.auth_state(client),
@@ -120,9 +117,11 @@ def check_log():
     # what is cut off the log must not be in the tables already
     server = claviger.Server(args=ARGS + ['--checkpoint-interval=1h']).start()
     injection.set_up_auth(server)
-    client = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+    client = claviger.Client(
+        server, token=claviger.token_of(server, 'root', 'root')
+    )
     for i in range(120):
-        put(client, b'k%03d' % i, b'v' * 20000)
+        client.put(b'k%03d' % i, b'v' * 20000)
     client.close()
     server.kill9()
     copy = Copy(server)
@@ -145,7 +144,7 @@ def check_log():
     write_at(last, offset + size // 2, b'\xa5' * (size - size // 2))
     position = os.path.getsize(server.log)
     server.start()
-    text = log_since(server, position)
+    text = server.log_since(position)
     TAP.ok(
         re.search(
             r'WARNING: the last write to log segment ".*%s" was incomplete: truncated at offset %d, the log ends '
@@ -242,7 +241,7 @@ def check_log():
     position = os.path.getsize(server.log)
     server.start()
     TAP.ok(
-        'one of the two copies in vote file' in log_since(server, position),
+        'one of the two copies in vote file' in server.log_since(position),
         'one damaged copy of the vote causes a warning',
     )
     TAP.equal(
@@ -328,7 +327,7 @@ FAILING = (
 
 
 def check_errors():
-    points = injection.Points([(p, 'error:%d' % n) for p, n, _ in FAILING])
+    points = claviger.Points([(p, 'error:%d' % n) for p, n, _ in FAILING])
     # at first the log is kept, because no spare is prepared while there are
     # recycled segments
     server = claviger.Server(
@@ -344,13 +343,13 @@ def check_errors():
             server.start()
         position = os.path.getsize(server.log)
         writers = injection.Writers(server, 4, b'e%d/' % i, value=b'v' * 10000)
-        wait_for(lambda: writers.errors or writers.count() > 0)
+        wait_until(lambda: writers.errors or writers.count() > 0)
         armed = points.arm(point, 'error:%d' % number)
-        fired = wait_for(lambda: not os.path.exists(armed), 60)
+        fired = wait_until(lambda: not os.path.exists(armed), 60)
         ready = claviger.wait_restart(server, position)
         acknowledged = writers.end()
         kept += acknowledged
-        text = log_since(server, position)
+        text = server.log_since(position)
         client = claviger.Client(server)
         missing, gaps, found = injection.missing_of(client, kept, b'e')
         client.close()
@@ -424,31 +423,31 @@ def check_full_disk(part, megabytes, pattern):
         position = os.path.getsize(server.log)
         server.start()
         writers = injection.Writers(server, 4, b'f/', value=os.urandom(20000))
-        full = wait_for(
-            lambda: re.search(pattern, log_since(server, position)), 120
+        full = wait_until(
+            lambda: re.search(pattern, server.log_since(position)), 120
         )
         acknowledged = writers.end()
         TAP.ok(
             full,
             'a full disk for the %s causes a PANIC that names the reason'
             % part,
-            log_since(server, position)[-3000:],
+            server.log_since(position)[-3000:],
         )
         # with room for the little that a start writes it serves; else it ends
         client = claviger.Client(server)
         read = (
             lambda: error_of(
-                lambda: get(client, b'f/', range_end=b'f0', count_only=True)
+                lambda: client.range(b'f/', range_end=b'f0', count_only=True)
             )
             is None
         )
-        served = wait_for(
+        served = wait_until(
             lambda: server.process.poll() is not None or read(), 60
         )
         TAP.ok(
-            served and 'No space left' in log_since(server, position),
+            served and 'No space left' in server.log_since(position),
             'on a full disk the server either serves reads or exits with the same error',
-            log_since(server, position)[-3000:],
+            server.log_since(position)[-3000:],
         )
         client.close()
         server.kill9()
@@ -463,7 +462,7 @@ def check_full_disk(part, megabytes, pattern):
             (missing[:3], gaps[:3]),
         )
         TAP.ok(
-            put(client, b'g', b'h') > 1,
+            client.put(b'g', b'h').header.revision > 1,
             'writes succeed once there is space again',
         )
         client.close()

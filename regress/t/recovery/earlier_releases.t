@@ -39,13 +39,10 @@ import tempfile
 import time
 
 import claviger
-from claviger.auth import access
+from claviger import ROOT_PASSWORD, Cluster, tool, write
 from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
 from claviger.client import web
-from claviger.harness.scratch import write
 from claviger.server import releases
-from claviger.server.catchup import tool
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.storage import archives, encryption, logfiles
 
 TAP = claviger.Tap()
@@ -135,7 +132,7 @@ def new_member(place, *args):
             '--listen-web=http://127.0.0.1:%d' % port,
             *args,
         ],
-        kind=access.Member,
+        console=True,
     )[0]
     member.web_port = port
     return member
@@ -256,7 +253,7 @@ def add_rare_state(member):
     for lease in 2, 3:
         member.call('Lease/LeaseGrant', token=token, ID=lease, TTL=CENTURY)
         member.put('/lost/%d' % lease, b'\0\xff', token=token, lease=lease)
-    member.call('KV/DeleteRange', key=b'/lost/', range_end=b'/lost0')
+    member.delete(b'/lost/', range_end=b'/lost0')
     member.call('Lease/LeaseRevoke', ID=3)
     member.call('Lease/LeaseGrant', ID=3, TTL=CENTURY)
     member.put('/owned', 'x', token=token, lease=2)
@@ -589,7 +586,7 @@ def test_forged(snapshot):
         """With its checksum, which also covers the length of the name
         (authstore/record.c)."""
         return record + struct.pack(
-            '<I', logfiles._crc(b'\3\0' + record, 0xFFFFFFFF) ^ 0xFFFFFFFF
+            '<I', logfiles.crc32c(b'\3\0' + record, 0xFFFFFFFF) ^ 0xFFFFFFFF
         )
 
     data, records = (

@@ -12,9 +12,8 @@ import signal
 import subprocess
 
 import claviger
-from claviger import log_since, raft_worker
+from claviger import pb, raft_worker, wait_until
 from claviger.faults import injection
-from claviger.faults.injection import KV, E, wait_for
 
 TAP = claviger.Tap()
 BEGINS = ('child-begins', 'stop')
@@ -23,7 +22,7 @@ REAPED = ('postmaster-slot-reaped', 'stop')
 
 def stopped(server):
     """The child that has stopped where it begins, waited for."""
-    found = wait_for(
+    found = wait_until(
         lambda: [p.pid for p in claviger.processes(server) if p.is_stopped]
     )
     if not found:
@@ -32,7 +31,7 @@ def stopped(server):
 
 
 def says(server, text, position=0):
-    return wait_for(lambda: text in log_since(server, position))
+    return wait_until(lambda: text in server.log_since(position))
 
 
 def launch(server):
@@ -40,7 +39,7 @@ def launch(server):
     with open(server.log, 'ab') as log:
         server.process = subprocess.Popen(
             [
-                os.path.join(claviger.BINDIR, 'claviger'),
+                claviger.program('claviger'),
                 '--data-dir',
                 server.data,
                 '--listen-client-urls',
@@ -76,9 +75,11 @@ def check_reload_of_backend(server, points):
     )
     os.kill(child, signal.SIGCONT)
     TAP.ok(
-        client.wait(client.send(KV + 'Range', E.RangeRequest(key=b'k'))),
+        client.wait(
+            client.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
+        ),
         'a backend that was starting during a reload serves its client',
-        log_since(server, position),
+        server.log_since(position),
     )
     client.close()
 
@@ -99,9 +100,9 @@ def check_stop_of_backend(server, points):
         'the server shuts down cleanly while a backend is starting',
     )
     TAP.ok(
-        'terminated by signal' not in log_since(server, position),
+        'terminated by signal' not in server.log_since(position),
         'a starting backend exits by itself at shutdown, without being killed',
-        log_since(server, position),
+        server.log_since(position),
     )
     client.close()
 
@@ -118,13 +119,13 @@ def check_reload_of_worker(server, points):
     )
     os.kill(child, signal.SIGCONT)
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: server.process.poll() is not None
             or server.state() == 'ready'
         )
         and server.process.poll() is None,
         'the server becomes ready after a reload during startup',
-        log_since(server, position),
+        server.log_since(position),
     )
     TAP.equal(
         raft_worker(server), child, 'a starting raft worker survives a reload'
@@ -147,9 +148,9 @@ def check_stop_of_worker(server, points):
         'the server shuts down cleanly while the raft worker is starting',
     )
     TAP.ok(
-        'terminated by signal' not in log_since(server, position),
+        'terminated by signal' not in server.log_since(position),
         'a starting raft worker exits by itself at shutdown, without being killed',
-        log_since(server, position),
+        server.log_since(position),
     )
 
 
@@ -160,7 +161,9 @@ def check_stop_while_starting_over(server, points, signo):
     client = injection.Raw(server)
     TAP.ok(
         client.wait(
-            client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))
+            client.send(
+                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
+            )
         ),
         'a put is answered before the raft worker is killed',
     )
@@ -168,7 +171,7 @@ def check_stop_while_starting_over(server, points, signo):
     points.arm(*REAPED)
     os.kill(raft_worker(server), signal.SIGKILL)
     TAP.ok(
-        wait_for(lambda: injection.is_stopped(server.process.pid)),
+        wait_until(lambda: claviger.is_stopped(server.process.pid)),
         'the postmaster begins a restart after the raft worker dies',
     )
     server.process.send_signal(signo)
@@ -179,10 +182,10 @@ def check_stop_while_starting_over(server, points, signo):
         'the server shuts down cleanly on %s during a restart' % signo.name,
     )
     TAP.ok(
-        'not starting over' in log_since(server, position)
-        and 'ready to serve' not in log_since(server, position),
+        'not starting over' in server.log_since(position)
+        and 'ready to serve' not in server.log_since(position),
         'a shutdown request cancels the restart',
-        log_since(server, position),
+        server.log_since(position),
     )
     client.close()
 
@@ -193,7 +196,9 @@ def check_stopped_backend(server):
     client = injection.Raw(server)
     TAP.ok(
         client.wait(
-            client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))
+            client.send(
+                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
+            )
         ),
         'a put is answered before the raft worker is killed',
     )
@@ -208,7 +213,9 @@ def check_stopped_backend(server):
     client = injection.Raw(server)
     TAP.ok(
         client.wait(
-            client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))
+            client.send(
+                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
+            )
         ),
         'a put is answered after the restart',
     )
@@ -253,14 +260,14 @@ def check_reload_with_immediate_stop():
         'an immediate stop ends a server that has a reload pending',
     )
     TAP.unlike(
-        log_since(server, 0),
+        server.log_since(0),
         '(?s)immediate stop.*settings reloaded',
         'no reload follows an immediate stop',
     )
 
 
 def main():
-    points = injection.Points([BEGINS, REAPED])
+    points = claviger.Points([BEGINS, REAPED])
     server = claviger.Server(env=points.env()).start()
     check_reload_of_backend(server, points)
     check_stop_of_backend(server, points)

@@ -9,10 +9,9 @@ import shutil
 import struct
 
 import claviger
+from claviger import Cluster, tool
 from claviger.client import console
 from claviger.harness import privileges
-from claviger.server.catchup import tool
-from claviger.server.cluster import Cluster
 from claviger.storage import archives, logfiles
 from claviger.storage.encryption import (
     CONVERT,
@@ -42,7 +41,7 @@ WITH_KEY = [
     '--encryption-key-file=' + KEYS,
     '--encryption-recovery-key-file=' + key_file(PUBLIC),
 ]
-OUTPUT = os.path.join(claviger._tmp, 'output')
+OUTPUT = claviger.path('output')
 ALLOW = '--allow-unauthenticated'
 RECOVERY = ['--encryption-key-file=' + key_file(PRIVATE), ALLOW]
 
@@ -187,7 +186,7 @@ TAP.ok(
     claviger.wait_restart(one, position),
     'a new raft worker starts without reading the master key',
 )
-one._client = None
+one.disconnect()
 write(KEYS, SECOND)
 TAP.equal(rotate(one)[0], 0, 'a running server rotates to a new master key')
 after = state(one)
@@ -389,11 +388,11 @@ def forged_segment(edit):
         )
         at += 40 + length + -length % 8
     edit(header, records)
-    crc = logfiles._crc(header, 0)
+    crc = logfiles.crc32c(header, 0)
     new = header + struct.pack('<I', crc)
     for fields, data in records:
         record = struct.pack('<I', len(data)) + fields + data
-        crc = logfiles._crc(record, crc)
+        crc = logfiles.crc32c(record, crc)
         new += struct.pack('<I', crc) + record + bytes(-len(data) % 8)
     return {path: new.ljust(len(old), b'\0')}
 
@@ -451,7 +450,7 @@ def empty_segment(step):
     )
     path = os.path.join(os.path.dirname(last), '%016x.log' % number)
     with open(path, 'wb') as file:
-        file.write(front + struct.pack('<I', logfiles._crc(front, 0)))
+        file.write(front + struct.pack('<I', logfiles.crc32c(front, 0)))
     return path
 
 
@@ -715,7 +714,7 @@ timeline = int(os.path.basename(path)[:16], 16)
 
 def frame(body, seed):
     body = struct.pack('<I', len(body)) + body
-    return struct.pack('<I', logfiles._crc(body, ~seed & 0xFFFFFFFF)) + body
+    return struct.pack('<I', logfiles.crc32c(body, ~seed & 0xFFFFFFFF)) + body
 
 
 second = 16 + struct.unpack_from('<I', whole, 12)[0]

@@ -11,8 +11,8 @@ import shutil
 import sys
 
 import claviger
+from claviger import Cluster
 from claviger.faults import powercut
-from claviger.server.cluster import Cluster
 from claviger.storage.encryption import (
     CONVERT,
     count,

@@ -14,8 +14,6 @@ import claviger
 from claviger.harness import privileges
 from claviger.storage import volumes
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 MAY_MOUNT = privileges.may_mount(TAP, 'a full or read-only disk')
 if MAY_MOUNT:
@@ -46,11 +44,7 @@ def see(name, text, hint):
 
 
 def put(client, size):
-    client.call(
-        'etcdserverpb.KV/Put',
-        E.PutRequest(key=b'a', value=bytes(size)),
-        E.PutResponse,
-    )
+    client.put(b'a', bytes(size))
 
 
 server = claviger.Server(['--raft-log-segment-bytes=1048576'])
@@ -81,9 +75,9 @@ for client in clients * 2:
     put(client, 100)
 TAP.ok(
     len(claviger.processes(server)) > 150
-    and 'open files' not in claviger.log_since(server, 0),
+    and 'open files' not in server.log_since(0),
     'a low limit on open files does not limit the connections',
-    claviger.log_since(server, 0),
+    server.log_since(0),
 )
 for client in clients:
     client.close()

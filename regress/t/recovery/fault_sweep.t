@@ -23,13 +23,10 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, raft_worker
-from claviger.client import rpc, watch
+from claviger import error_of, pb, raft_worker, wait_until
 from claviger.client.jsonclient import JsonClient
-from claviger.client.rpc import auth, call, get, put
 from claviger.faults import injection
-from claviger.faults.injection import KV, E, children, wait_for
-from claviger.workload.leasework import LE
+from claviger.faults.injection import children
 
 TAP = claviger.Tap()
 SWEEP = os.environ.get('SWEEP', '12')
@@ -135,7 +132,7 @@ class Sweep:
     """One server under one kind of fault after the other."""
 
     def __init__(self):
-        self.control = Control(claviger._tmp)
+        self.control = Control(claviger.TMP)
         self.server = claviger.Server(args=ARGS, env=self.control.env()).start()
         injection.set_up_auth(self.server)
         self.acknowledged = []
@@ -169,11 +166,11 @@ class Sweep:
         t, n = HANG_SECONDS, self.turn
         login = lambda user, password: self.call(
             'login of ' + user,
-            lambda: rpc.token_of(self.server, user, password, t),
+            lambda: claviger.token_of(self.server, user, password, t),
         )
         self.call(
             'login with a wrong password',
-            lambda: rpc.token_of(self.server, 'root', 'wrong', t),
+            lambda: claviger.token_of(self.server, 'root', 'wrong', t),
             DENIED,
         )
         root = claviger.Client(
@@ -187,24 +184,21 @@ class Sweep:
             (b's/%d/a' % n, b'x'),
             (b's/%d/b' % n, b'y' * 70000),
         ):
-            revision = self.call('put', lambda: put(root, key, value, t))
+            revision = self.call(
+                'put', lambda: root.put(key, value, timeout=t).header.revision
+            )
             if revision:
                 self.acknowledged.append((key, revision))
         txn = self.call(
             'txn',
             lambda: root.call(
-                KV + 'Txn',
-                E.TxnRequest(
-                    success=[
-                        E.RequestOp(
-                            request_put=E.PutRequest(
-                                key=b's/%d/t' % n, value=b'z'
-                            )
-                        )
-                    ]
-                ),
-                E.TxnResponse,
-                t,
+                'KV/Txn',
+                success=[
+                    pb.RequestOp(
+                        request_put=pb.PutRequest(key=b's/%d/t' % n, value=b'z')
+                    )
+                ],
+                timeout=t,
             ),
         )
         if txn:
@@ -215,46 +209,53 @@ class Sweep:
             root, alice, self.acknowledged[-1][1] if self.acknowledged else 1
         )
         self.call(
-            'put without a token', lambda: put(nobody, b'a', b'x', t), DENIED
+            'put without a token',
+            lambda: nobody.put(b'a', b'x', timeout=t).header.revision,
+            DENIED,
         )
         self.call(
             'put beyond the permissions',
-            lambda: put(alice, b'b', b'x', t),
+            lambda: alice.put(b'b', b'x', timeout=t).header.revision,
             DENIED,
         )
         self.call(
             'range beyond the permissions',
-            lambda: get(alice, b'\0', t, range_end=b'\0'),
+            lambda: alice.range(b'\0', timeout=t, range_end=b'\0'),
             DENIED,
         )
         self.call(
             'user add without the right',
-            lambda: auth(alice, 'UserAdd', t, name='evil', password='x'),
+            lambda: alice.call(
+                'Auth/UserAdd', timeout=t, name='evil', password='x'
+            ),
             DENIED,
         )
         self.call(
-            'range', lambda: get(root, b's/', t, range_end=b's0', limit=100)
+            'range',
+            lambda: root.range(b's/', timeout=t, range_end=b's0', limit=100),
         )
         name = 'u%d' % n
         self.doubtful.add(name)
         if self.call(
             'user add',
-            lambda: auth(root, 'UserAdd', t, name=name, password='p'),
+            lambda: root.call(
+                'Auth/UserAdd', timeout=t, name=name, password='p'
+            ),
         ):
             self.doubtful.discard(name)
             self.users.add(name)
         self.call(
-            'grant', lambda: auth(root, 'UserGrantRole', t, user=name, role='r')
+            'grant',
+            lambda: root.call(
+                'Auth/UserGrantRole', timeout=t, user=name, role='r'
+            ),
         )
         self.call(
             'compact',
             lambda: root.call(
-                KV + 'Compact',
-                E.CompactionRequest(
-                    revision=max([1] + [r for _, r in self.acknowledged[-1:]])
-                ),
-                E.CompactionResponse,
-                t,
+                'KV/Compact',
+                revision=max([1] + [r for _, r in self.acknowledged[-1:]]),
+                timeout=t,
             ),
         )
         for client in (root, alice, nobody):
@@ -264,32 +265,19 @@ class Sweep:
         key = b's/%d/l' % self.turn
         lease = self.call(
             'lease grant',
-            lambda: root.call(
-                LE + 'LeaseGrant',
-                E.LeaseGrantRequest(TTL=100),
-                E.LeaseGrantResponse,
-                t,
-            ),
+            lambda: root.call('Lease/LeaseGrant', TTL=100, timeout=t),
         )
         if lease is None:
             return
         hangs = self.call(
             'put with a lease',
             lambda: root.call(
-                KV + 'Put',
-                E.PutRequest(key=key, value=b'l', lease=lease.ID),
-                E.PutResponse,
-                t,
+                'KV/Put', key=key, value=b'l', lease=lease.ID, timeout=t
             ),
         )
         renewed = self.call(
             'keepalive',
-            lambda: root.stream(
-                LE + 'LeaseKeepAlive',
-                E.LeaseKeepAliveRequest(ID=lease.ID),
-                E.LeaseKeepAliveResponse,
-                t,
-            ),
+            lambda: root.stream('Lease/LeaseKeepAlive', ID=lease.ID, timeout=t),
         )
         if renewed and renewed[0].TTL != 100:
             self.problems.append(
@@ -298,19 +286,13 @@ class Sweep:
         rest = self.call(
             'time to live',
             lambda: root.call(
-                LE + 'LeaseTimeToLive',
-                E.LeaseTimeToLiveRequest(ID=lease.ID, keys=True),
-                E.LeaseTimeToLiveResponse,
-                t,
+                'Lease/LeaseTimeToLive', ID=lease.ID, keys=True, timeout=t
             ),
         )
         if rest and hangs and list(rest.keys) != [key]:
             self.problems.append('%r hang on the lease' % list(rest.keys))
         revoke = lambda client: client.call(
-            LE + 'LeaseRevoke',
-            E.LeaseRevokeRequest(ID=lease.ID),
-            E.LeaseRevokeResponse,
-            t,
+            'Lease/LeaseRevoke', ID=lease.ID, timeout=t
         )
         if hangs:
             self.call(
@@ -325,22 +307,25 @@ class Sweep:
         ]
         key = b's/%d/j' % self.turn
         revision = self.call(
-            'put in JSON', lambda: put(json_root, key, b'j', t)
+            'put in JSON',
+            lambda: json_root.put(key, b'j', timeout=t).header.revision,
         )
         if revision:
             self.acknowledged.append((key, revision))
         self.call(
             'range in JSON',
-            lambda: get(json_root, b's/', t, range_end=b's0', limit=10),
+            lambda: json_root.range(
+                b's/', timeout=t, range_end=b's0', limit=10
+            ),
         )
         self.call(
             'put in JSON beyond the permissions',
-            lambda: put(json_alice, b'b', b'x', t),
+            lambda: json_alice.put(b'b', b'x', timeout=t).header.revision,
             DENIED,
         )
         self.call(
             'range in JSON beyond the permissions',
-            lambda: get(json_alice, b'\0', t, range_end=b'\0'),
+            lambda: json_alice.range(b'\0', timeout=t, range_end=b'\0'),
             DENIED,
         )
         for client in (json_root, json_alice):
@@ -349,9 +334,9 @@ class Sweep:
     def watches(self, root, alice, revision):
         """One that has something to tell, and one beyond the permissions."""
         for client, may in ((root, True), (alice, False)):
-            stream = watch.Stream(client)
+            stream = claviger.Stream(client)
             stream.send(
-                create_request=E.WatchCreateRequest(
+                create_request=pb.WatchCreateRequest(
                     key=b's/', range_end=b's0', start_revision=revision
                 )
             )
@@ -389,16 +374,15 @@ class Sweep:
         from its last words in the log to its end, and the postmaster to notice.
         """
         last_words = lambda: re.search(
-            r'raft worker (PANIC|FATAL):',
-            claviger.log_since(self.server, position),
+            r'raft worker (PANIC|FATAL):', self.server.log_since(position)
         )
         if worker:
-            wait_for(
+            wait_until(
                 lambda: last_words() or worker not in children(self.server),
                 0.03,
             )
             if must_end or last_words():
-                wait_for(lambda: worker not in children(self.server), 60)
+                wait_until(lambda: worker not in children(self.server), 60)
             if worker not in children(self.server):
                 self.restarts += 1
                 claviger.wait_restart(self.server, position)
@@ -424,7 +408,7 @@ class Sweep:
                 ):
                     raise
                 time.sleep(0.2)
-                wait_for(
+                wait_until(
                     lambda: self.server.process.poll() is not None
                     or self.server.state() == 'ready'
                 )
@@ -432,16 +416,16 @@ class Sweep:
 
     def look(self, whole):
         client = claviger.Client(
-            self.server, token=rpc.token_of(self.server, 'root', 'root')
+            self.server, token=claviger.token_of(self.server, 'root', 'root')
         )
         missing, gaps, found = injection.missing_of(
             client,
             self.acknowledged if whole else self.acknowledged[-3:],
             b's/' if whole else b's/%d/' % self.turn,
         )
-        users = set(auth(client, 'UserList').users)
+        users = set(client.call('Auth/UserList').users)
         alice = claviger.Client(
-            self.server, token=rpc.token_of(self.server, 'alice', 'alice')
+            self.server, token=claviger.token_of(self.server, 'alice', 'alice')
         )
         if whole:
             mine = missing
@@ -462,10 +446,10 @@ class Sweep:
             )
         self.users |= users & self.doubtful
         self.doubtful.clear()
-        denied = error_of(lambda: put(alice, b'b', b'x'))
+        denied = error_of(lambda: alice.put(b'b', b'x'))
         if denied != DENIED:
             self.problems.append('alice beyond the permissions: %r' % (denied,))
-        if error_of(lambda: put(alice, b'a', b'x')):
+        if error_of(lambda: alice.put(b'a', b'x')):
             self.problems.append('alice within the permissions')
         client.close()
         alice.close()
@@ -506,7 +490,7 @@ class Sweep:
             self.server, 'claviger_checkpoints_total'
         )
         if whom != 'worker':
-            wait_for(
+            wait_until(
                 lambda: has_fired() or len(claviger.children(self.server)) == 1
             )
         elif not has_fired():
@@ -515,12 +499,12 @@ class Sweep:
                 grpc.RpcError, OSError, http.client.HTTPException
             ):
                 before = checkpoints()
-                token = rpc.token_of(self.server, 'root', 'root')
+                token = claviger.token_of(self.server, 'root', 'root')
                 with contextlib.closing(
                     claviger.Client(self.server, token=token)
                 ) as root:
-                    put(root, b'checkpoint', b'x')
-                assert wait_for(
+                    root.put(b'checkpoint', b'x')
+                assert wait_until(
                     lambda: has_fired() or checkpoints() > before, 60, 0.03
                 ), 'no checkpoint'
 
@@ -567,16 +551,16 @@ class Sweep:
 
         def defragment(nth):
             with contextlib.closing(claviger.Client(server)) as client:
-                call(client, 'Maintenance/Defragment')
+                client.call('Maintenance/Defragment')
                 for key in b't/%d' % nth, b't/large', b't/large':
                     values[key] = os.urandom(20000 if key == b't/large' else 10)
-                    revision = put(client, key, values[key])
-                call(client, 'KV/Compact', revision=revision)
+                    revision = client.put(key, values[key]).header.revision
+                client.call('KV/Compact', revision=revision)
                 self.control.arm(what, nth, pid=raft_worker(server))
                 response = self.call(
                     'defragment',
-                    lambda: call(
-                        client, 'Maintenance/Defragment', HANG_SECONDS
+                    lambda: client.call(
+                        'Maintenance/Defragment', timeout=HANG_SECONDS
                     ),
                 )
             count, did = self.control.disarm()
@@ -591,7 +575,7 @@ class Sweep:
             with contextlib.closing(claviger.Client(server.start())) as client:
                 if {
                     kv.key: kv.value
-                    for kv in get(client, b't/', range_end=b't0').kvs
+                    for kv in client.range(b't/', range_end=b't0').kvs
                 } != values:
                     self.problems.append('n = %d: the keys differ' % nth)
             return count, did
@@ -626,7 +610,7 @@ class Sweep:
             )
             self.control.arm(what, nth)
             server.launch()
-            wait_for(
+            wait_until(
                 lambda: server.process.poll() is not None
                 or self.is_serving(server, position),
                 HANG_SECONDS,
@@ -690,7 +674,7 @@ class Sweep:
     def is_serving(server, position):
         """A server whose tables wait for space keeps serving, even if it cannot
         say so in its pid file."""
-        text = claviger.log_since(server, position)
+        text = server.log_since(position)
         return (
             server.state() == 'ready'
             or 'ready to serve' in text
@@ -704,7 +688,7 @@ class Sweep:
         while True:
             client = claviger.Client(server)
             try:
-                return get(client, b'a').header.revision
+                return client.range(b'a').header.revision
             except grpc.RpcError as error:
                 if (
                     error.code() != grpc.StatusCode.UNAVAILABLE
@@ -719,9 +703,9 @@ class Sweep:
         """An allocation of the postmaster while it reloads settings and
         certificates, takes connections, starts the lessor again, and starts
         everything over."""
-        cert, key = injection.self_signed(claviger._tmp)
+        cert, key = injection.self_signed(claviger.TMP)
         server = claviger.Server(
-            tls=True,
+            scheme='https',
             args=ARGS + ['--cert-file', cert, '--key-file', key],
             env=self.control.env(),
         ).start()
@@ -731,7 +715,14 @@ class Sweep:
             client = claviger.Client(server, ca=cert)
             try:
                 key = b'p/%d' % len(acknowledged)
-                acknowledged.append((key, put(client, key, b'x', HANG_SECONDS)))
+                acknowledged.append(
+                    (
+                        key,
+                        client.put(
+                            key, b'x', timeout=HANG_SECONDS
+                        ).header.revision,
+                    )
+                )
                 return True
             except grpc.RpcError as error:
                 if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
@@ -755,15 +746,15 @@ class Sweep:
             position = os.path.getsize(server.log)
             os.utime(cert)  # or the reload would keep the TLS context
             os.kill(server.process.pid, signal.SIGHUP)
-            wait_for(
+            wait_until(
                 lambda: has_ended()
-                or re.search('reloaded', claviger.log_since(server, position))
+                or re.search('reloaded', server.log_since(position))
             )
             write()
             lessor = find_lessor()
             if lessor and turn in (0, 4, 8) and not has_ended():
                 os.kill(lessor, signal.SIGKILL)
-                wait_for(
+                wait_until(
                     lambda: has_ended() or find_lessor() not in (None, lessor)
                 )
             worker = children(server)[:1]
@@ -784,13 +775,13 @@ class Sweep:
             fired += self.control.disarm()[1]
             if has_ended():
                 self.restarts += 1
-                text = claviger.log_since(server, position)
+                text = server.log_since(position)
                 if 'FATAL' not in text:
                     self.problems.append(
                         'it ended and did not say why: %s' % text[-500:]
                     )
-                if not wait_for(
-                    lambda: not claviger._group_lives(
+                if not wait_until(
+                    lambda: not claviger.group_lives(
                         server.process.pid, server.data
                     )
                 ):
@@ -798,9 +789,9 @@ class Sweep:
                 server.kill9()
                 server.start()
             # whether it has ended or gone on: everything is there and works
-            if not wait_for(write):
+            if not wait_until(write):
                 self.problems.append('no put afterwards')
-            if not wait_for(find_lessor):
+            if not wait_until(find_lessor):
                 self.problems.append('no lessor afterwards')
             self.problems[before:] = [
                 'n = %d: %s' % (nth, p) for p in self.problems[before:]
@@ -809,7 +800,7 @@ class Sweep:
                 break
         client = claviger.Client(server, ca=cert)
         # the signer may have died of the last fault, and be starting again
-        if wait_for(lambda: error_of(lambda: get(client, b'p/')) is None):
+        if wait_until(lambda: error_of(lambda: client.range(b'p/')) is None):
             missing = injection.missing_of(client, acknowledged, b'p/')[0]
         else:
             missing = []
@@ -824,7 +815,7 @@ class Sweep:
         self.report('allocation of the postmaster', None, fired, total)
 
     def check_slots(self):
-        token = rpc.token_of(self.server, 'root', 'root')
+        token = claviger.token_of(self.server, 'root', 'root')
         TAP.ok(
             injection.only_worker_left(self.server),
             'all backends have exited after the sweeps',
@@ -832,7 +823,7 @@ class Sweep:
         clients = [claviger.Client(self.server, token=token) for _ in range(12)]
         errors = [
             e
-            for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients)
+            for e in (error_of(lambda: c.put(b'slots', b'x')) for c in clients)
             if e
         ]
         TAP.equal(
@@ -844,10 +835,8 @@ class Sweep:
 
 def main():
     if (
-        b'__asan_init'
-        in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read()
-        or b'__tsan_init'
-        in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read()
+        b'__asan_init' in open(claviger.program('claviger'), 'rb').read()
+        or b'__tsan_init' in open(claviger.program('claviger'), 'rb').read()
     ):
         print('1..0 # SKIP sanitizers have an allocator of their own')
         return

@@ -9,9 +9,8 @@ import struct
 import subprocess
 
 import claviger
+from claviger import ROOT_PASSWORD, tool
 from claviger.client import console
-from claviger.server.catchup import tool
-from claviger.server.cluster import ROOT_PASSWORD
 from claviger.storage import archives, logfiles
 from claviger.storage.encryption import (
     CONVERT,
@@ -84,7 +83,7 @@ def rescue(password, *args, prefix=()):
     return subprocess.run(
         [
             *prefix,
-            claviger.BINDIR + '/clav_ctl',
+            claviger.program('clav_ctl'),
             'rescue',
             '-D',
             one.data,
@@ -142,7 +141,7 @@ TAP.like(
 put_file(one.data + '/tables/fit-log', b'')
 early = b'CLVGVOTE' + struct.pack('<IIQQQ', 1, 0, 2, 0, 0)
 vote = read(VOTE)
-put_file(VOTE, early + struct.pack('<I', logfiles._crc(early, 0)))
+put_file(VOTE, early + struct.pack('<I', logfiles.crc32c(early, 0)))
 TAP.like(
     tool('clav_check', '-D', one.data, KEY)[1],
     'not authentic',
@@ -219,7 +218,7 @@ put_file(
 )
 end = 16 + struct.unpack_from('<I', data, 12)[0]
 data[end - 10] ^= 1
-data[8:12] = struct.pack('<I', logfiles._crc(data[12:end], 0xFFFFFFFF))
+data[8:12] = struct.pack('<I', logfiles.crc32c(data[12:end], 0xFFFFFFFF))
 put_file(spooled, data)
 os.mkdir(ARCHIVE)
 one.start().stop()
@@ -247,7 +246,7 @@ header = data[12:52] + wrapped_key(read(max(glob.glob(ARCHIVE + '/*'))))
 spool_again(
     oldest,
     data[:8]
-    + struct.pack('<I', logfiles._crc(header, 0xFFFFFFFF))
+    + struct.pack('<I', logfiles.crc32c(header, 0xFFFFFFFF))
     + header
     + data[12 + len(header) :],
 )

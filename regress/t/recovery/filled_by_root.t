@@ -9,7 +9,7 @@ import os
 import re
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import volumes
 from claviger.storage.volumes import MIB
 
@@ -65,7 +65,7 @@ def make_room(member):
 def ctl(member, command, *more):
     return claviger.run(
         *UNPRIVILEGED,
-        claviger.BINDIR + '/clav_ctl',
+        claviger.program('clav_ctl'),
         command,
         '-D',
         member.data,

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import logfiles, tablefiles
 from claviger.storage.encryption import (
     CONVERT,

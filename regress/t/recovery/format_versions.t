@@ -4,9 +4,9 @@ import os
 import pathlib
 
 import claviger
+from claviger import Cluster
 from claviger.client import peerwire
 from claviger.deployment import document
-from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 NEW = os.path.abspath(claviger.BINDIR)

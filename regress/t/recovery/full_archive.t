@@ -13,9 +13,7 @@ import tempfile
 import urllib.request
 
 import claviger
-from claviger import wait_until
-from claviger.client.rpc import op_put
-from claviger.server.cluster import Cluster
+from claviger import Cluster, op_put, wait_until
 from claviger.storage import volumes
 from claviger.storage.volumes import MIB
 
@@ -30,7 +28,7 @@ class Site:
     """A server that archives to DIR/archive, where DIR is a small volume."""
 
     def __init__(self, *options):
-        self.work = tempfile.mkdtemp(dir=claviger._tmp)
+        self.work = tempfile.mkdtemp(dir=claviger.TMP)
         self.dir, self.bucket = self.work + '/volume', self.work + '/bucket'
         self.archive = self.dir + '/archive'
         os.mkdir(self.dir)
@@ -63,7 +61,7 @@ class Site:
     def start_backup(self, *options, names_archive=True, **variables):
         return subprocess.Popen(
             [
-                claviger.BINDIR + '/clav_backup',
+                claviger.program('clav_backup'),
                 '--reserve=%d' % RESERVE_MIB,
                 *options,
                 self.dir,
@@ -148,7 +146,7 @@ class Site:
         self.archived()
         done = subprocess.run(
             [
-                claviger.BINDIR + '/clav_restore',
+                claviger.program('clav_restore'),
                 snapshot,
                 '--archive',
                 self.archive,
@@ -334,7 +332,7 @@ def test_old_timelines():
         s.server.kill9()
         subprocess.run(
             [
-                claviger.BINDIR + '/clav_restore',
+                claviger.program('clav_restore'),
                 first,
                 '-D',
                 s.server.data,
@@ -360,7 +358,7 @@ def test_old_timelines():
             [
                 'bash',
                 '-x',
-                claviger.BINDIR + '/clav_backup',
+                claviger.program('clav_backup'),
                 '--if-short',
                 s.dir,
             ],
@@ -386,7 +384,7 @@ def test_small_volume():
         elsewhere = s.work + '/snapshots'
         run = lambda *options: subprocess.run(
             [
-                claviger.BINDIR + '/clav_backup',
+                claviger.program('clav_backup'),
                 '--archive',
                 s.archive,
                 *options,
@@ -638,7 +636,7 @@ def test_data_volume():
         cluster.start()
         backup = lambda: subprocess.run(
             [
-                claviger.BINDIR + '/clav_backup',
+                claviger.program('clav_backup'),
                 '--reserve=64',
                 '--archive',
                 volume + '/backups/archive',
@@ -680,7 +678,7 @@ def test_data_volume():
             done.stderr,
         )
         TAP.like(
-            lambda: claviger.log_since(member, position),
+            lambda: member.log_since(position),
             'archiving has resumed',
             'archiving resumes after that backup',
         )
@@ -761,7 +759,7 @@ def test_kills():
             )
 
 
-KEY = os.path.join(tempfile.mkdtemp(dir=claviger._tmp), 'master.key')
+KEY = os.path.join(tempfile.mkdtemp(dir=claviger.TMP), 'master.key')
 with open(os.open(KEY, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as key_file:
     key_file.write(os.urandom(32).hex())
 test_daily('plain')

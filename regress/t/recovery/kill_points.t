@@ -22,17 +22,14 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, raft_worker
-from claviger.client import rpc
+from claviger import authpb, error_of, pb, raft_worker, wait_until
 from claviger.client.jsonclient import JsonClient
-from claviger.client.rpc import auth, get, put
 from claviger.faults import injection
-from claviger.faults.injection import KV, A, E, children, wait_for
+from claviger.faults.injection import children
 from claviger.workload import leasework
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
-MA = 'etcdserverpb.Maintenance/'
 SEEDS = int(os.environ.get('KILL_POINT_SEEDS', '1'))
 MODES = os.environ.get('KILL_POINT_MODES', '').split()
 ONLY = os.environ.get('KILL_POINT_ONLY', '').split()
@@ -107,19 +104,18 @@ class Admin(threading.Thread):
             self.expected['all'].append(name)
         self.pending = (which, name, add)
         if is_user and add:
-            auth(self.client, 'UserAdd', name=name, password='p')
+            self.client.call('Auth/UserAdd', name=name, password='p')
         elif is_user:
-            auth(self.client, 'UserDelete', name=name)
+            self.client.call('Auth/UserDelete', name=name)
         elif add:
-            auth(
-                self.client,
-                'RoleGrantPermission',
+            self.client.call(
+                'Auth/RoleGrantPermission',
                 name='r',
-                perm=A.Permission(permType=2, key=name.encode()),
+                perm=authpb.Permission(permType=2, key=name.encode()),
             )
         else:
-            auth(
-                self.client, 'RoleRevokePermission', role='r', key=name.encode()
+            self.client.call(
+                'Auth/RoleRevokePermission', role='r', key=name.encode()
             )
         (which.add if add else which.discard)(name)
         self.pending = None
@@ -133,12 +129,12 @@ class Admin(threading.Thread):
         found = {
             'users': {
                 u
-                for u in auth(client, 'UserList').users
+                for u in client.call('Auth/UserList').users
                 if u not in ('root', 'alice')
             },
             'keys': {
                 p.key.decode()
-                for p in auth(client, 'RoleGet', role='r').perm
+                for p in client.call('Auth/RoleGet', role='r').perm
                 if not p.range_end
             },
         }
@@ -165,7 +161,7 @@ class Trial:
         names = dict.fromkeys(
             RUNNING + STARTING + REAPING + ['postmaster-before-restart']
         )
-        self.points = injection.Points(
+        self.points = claviger.Points(
             [(name, 'kill') for name in names] + [NO_CHECKPOINT]
         )
         self.server = claviger.Server(args=ARGS, env=self.points.env()).start()
@@ -177,7 +173,7 @@ class Trial:
         self.leases = 0
         self.renewals = 0
         self.follower = Follower(
-            self.server, lambda: rpc.token_of(self.server, 'root', 'root')
+            self.server, lambda: claviger.token_of(self.server, 'root', 'root')
         ).begin()
 
     def round(self, name, strike):
@@ -185,12 +181,12 @@ class Trial:
         self.rounds += 1
         random.seed('%s %d' % (name, self.rounds))
         prefix = b'w%d/' % self.rounds
-        token = rpc.token_of(self.server, 'root', 'root')
+        token = claviger.token_of(self.server, 'root', 'root')
         client = claviger.Client(self.server, token=token)
         self.kept.append(
             (
                 b'keep/%d' % self.rounds,
-                put(client, b'keep/%d' % self.rounds, b'k'),
+                client.put(b'keep/%d' % self.rounds, b'k').header.revision,
             )
         )
         admin = Admin(self.server, token, self.expected)
@@ -213,7 +209,7 @@ class Trial:
         )
         compactor.start()
         nputs = random.randint(10, 100)
-        wait_for(
+        wait_until(
             lambda: writers.errors
             or not user.is_alive()
             or writers.count() >= nputs
@@ -254,27 +250,15 @@ class Trial:
         not seen; notes its revisions."""
         while not stop.wait(0.02):
             try:
-                churn.append(put(client, b'churn', b'x'))
-                client.call(
-                    KV + 'Compact',
-                    E.CompactionRequest(revision=self.follower.last),
-                    E.CompactionResponse,
-                )
+                churn.append(client.put(b'churn', b'x').header.revision)
+                client.call('KV/Compact', revision=self.follower.last)
                 if self.watches:
                     JsonClient(self.server, token=client.token).first(
-                        'etcdserverpb.Watch/Watch',
-                        E.WatchRequest(
-                            create_request=E.WatchCreateRequest(key=b'no')
-                        ),
-                        E.WatchResponse,
-                        True,
+                        'Watch/Watch',
+                        create_request=pb.WatchCreateRequest(key=b'no'),
                     )
                 if self.defragments:
-                    client.call(
-                        MA + 'Defragment',
-                        E.DefragmentRequest(),
-                        E.DefragmentResponse,
-                    )
+                    client.call('Maintenance/Defragment')
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.OUT_OF_RANGE:
                     return
@@ -285,9 +269,9 @@ class Trial:
         acknowledged, churn, user = puts
         old = claviger.Client(self.server, token=token)
         client = claviger.Client(
-            self.server, token=rpc.token_of(self.server, 'root', 'root')
+            self.server, token=claviger.token_of(self.server, 'root', 'root')
         )
-        old_token_error = error_of(lambda: get(old, b'k'))
+        old_token_error = error_of(lambda: old.range(b'k'))
         leases, keys, seen = leasework.state_of(client)
         wrong_leases = leasework.check(
             [user], self.restarted, self.died, leases, keys, seen
@@ -296,23 +280,19 @@ class Trial:
         gateway = JsonClient(self.server, token=client.token)
         kept = {
             kv.key: kv.mod_revision
-            for kv in get(gateway, b'keep/', range_end=b'keep0').kvs
+            for kv in gateway.range(b'keep/', range_end=b'keep0').kvs
         }
         not_followed = self.follower.check(
-            acknowledged + user.puts, get(client, b'k').header.revision
+            acknowledged + user.puts, client.range(b'k').header.revision
         )
         lost = [pair for pair in self.kept if kept.get(pair[0]) != pair[1]]
         wrong = admin.differences(client)
         alice = claviger.Client(
-            self.server, token=rpc.token_of(self.server, 'alice', 'alice')
+            self.server, token=claviger.token_of(self.server, 'alice', 'alice')
         )
-        denied = error_of(lambda: put(alice, b'b', b'x'))
-        allowed = error_of(lambda: put(alice, b'a', b'x'))
-        client.call(
-            KV + 'DeleteRange',
-            E.DeleteRangeRequest(key=prefix, range_end=prefix[:-1] + b'0'),
-            E.DeleteRangeResponse,
-        )
+        denied = error_of(lambda: alice.put(b'b', b'x'))
+        allowed = error_of(lambda: alice.put(b'a', b'x'))
+        client.delete(prefix, range_end=prefix[:-1] + b'0')
         leasework.revoke_long(client, leases)
         for one in (old, client, alice, gateway):
             one.close()
@@ -358,7 +338,7 @@ class Trial:
         # Only a log that grows makes a new spare.  After a checkpoint it would
         # use an old segment instead.
         held = 'spare' in point and self.points.arm(*NO_CHECKPOINT)
-        fired = wait_for(lambda: not os.path.exists(armed), 90, 0.001)
+        fired = wait_until(lambda: not os.path.exists(armed), 90, 0.001)
         self.points.disarm(armed)
         if held:
             self.points.disarm(held)
@@ -384,7 +364,7 @@ class Trial:
         # a backend may end by itself first, and take the whole server with it
         with contextlib.suppress(ProcessLookupError):
             os.kill(victim, signal.SIGKILL)
-        ended = wait_for(lambda: self.server.process.poll() is not None)
+        ended = wait_until(lambda: self.server.process.poll() is not None)
         self.server.kill9()
         return ended and not self.points.disarm(armed)
 
@@ -397,7 +377,7 @@ class Trial:
         except RuntimeError:
             pass
         # what is behind may come after the server is ready
-        fired = wait_for(lambda: not os.path.exists(armed))
+        fired = wait_until(lambda: not os.path.exists(armed))
         self.server.kill9()
         self.points.disarm(armed)
         return fired
@@ -406,7 +386,7 @@ class Trial:
         """The worker dies, and the postmaster while it starts over."""
         armed = self.points.arm(point, 'kill')
         os.kill(raft_worker(self.server), signal.SIGKILL)
-        ended = wait_for(lambda: self.server.process.poll() is not None)
+        ended = wait_until(lambda: self.server.process.poll() is not None)
         self.server.kill9()
         return ended and not self.points.disarm(armed)
 
@@ -417,7 +397,7 @@ def wanted(names):
 
 def check_initialising():
     """Killed in the middle of initialising: the next start does it all."""
-    points = injection.Points([(p, 'kill') for p in INITIALISING])
+    points = claviger.Points([(p, 'kill') for p in INITIALISING])
     for point in wanted(INITIALISING):
         server = claviger.Server(env=points.env(), args=ARGS)
         armed = points.arm(point, 'kill')
@@ -430,7 +410,7 @@ def check_initialising():
         try:
             server.start()
             client = claviger.Client(server)
-            ok = put(client, b'a', b'b') == 2
+            ok = client.put(b'a', b'b').header.revision == 2
             client.close()
             status = server.stop()
         except Exception as error:

@@ -8,8 +8,7 @@ import os
 import time
 
 import claviger
-from claviger.faults import injection
-from claviger.faults.injection import wait_for
+from claviger import wait_until
 from claviger.workload.leasework import (
     SHORT,
     User,
@@ -58,9 +57,9 @@ ARGS = [
 def strike(server, points, who, point):
     armed = points.arm(point, 'kill')
     if point == 'auxiliary-attached':
-        os.kill(wait_for(lambda: claviger.auxiliary(server, 'lessor')), 9)
+        os.kill(wait_until(lambda: claviger.auxiliary(server, 'lessor')), 9)
     position = os.path.getsize(server.log)
-    fired = wait_for(
+    fired = wait_until(
         lambda: not os.path.exists(armed), 20 * claviger.SLOW, 0.001
     )
     points.disarm(armed)
@@ -70,13 +69,13 @@ def strike(server, points, who, point):
     elif who == 'worker':
         fired = fired and claviger.wait_restart(server, position)
     else:
-        wait_for(lambda: claviger.auxiliary(server, 'lessor') is not None)
+        wait_until(lambda: claviger.auxiliary(server, 'lessor') is not None)
     return fired
 
 
 def main():
     names = sorted({point for _, point in ROUNDS})
-    points = injection.Points([(p, 'kill') for p in names])
+    points = claviger.Points([(p, 'kill') for p in names])
     server = claviger.Server(args=ARGS, env=points.env()).start()
     total = renewed = 0
     for n, (who, point) in enumerate(ROUNDS):
@@ -85,7 +84,7 @@ def main():
             user.start()
         # meanwhile the short leases of earlier rounds expire
         nleases = 10 if who != 'lessor' else 50
-        wait_for(
+        wait_until(
             lambda: all(
                 len(user.leases) >= nleases or not user.is_alive()
                 for user in users
@@ -121,7 +120,7 @@ def main():
         client.close()
     client = claviger.Client(server)
     TAP.ok(
-        wait_for(
+        wait_until(
             lambda: state_of(client)[:2] == ({}, {}),
             (SHORT + 30) * claviger.SLOW,
             0.2,

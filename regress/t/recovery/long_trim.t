@@ -5,8 +5,7 @@ import concurrent.futures
 import glob
 
 import claviger
-from claviger.faults import injection
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
@@ -15,7 +14,7 @@ TRIMMING, QUEUED, WRITTEN = (
     'logthread-queued',
     'logthread-persisted',
 )
-POINTS = injection.Points(
+POINTS = claviger.Points(
     (point, 'hold') for point in (TRIMMING, QUEUED, WRITTEN)
 )
 POOL = concurrent.futures.ThreadPoolExecutor()
@@ -39,7 +38,7 @@ member = members[0]
 member.env.update(POINTS.env())
 members.start()
 for _ in range(SEGMENTS):
-    member.call('KV/Put', key=b'large', value=b'v' * 1000000)
+    member.put(b'large', b'v' * 1000000)
 assert count_segments() >= SEGMENTS, 'a checkpoint has come too early'
 
 trimming = POINTS.arm(TRIMMING, 'hold')

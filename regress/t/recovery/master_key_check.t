@@ -6,8 +6,7 @@ import signal
 import urllib.request
 
 import claviger
-from claviger import wait_until
-from claviger.server.cluster import Cluster
+from claviger import Cluster, wait_until
 from claviger.storage.encryption import key_file, master_key, rotate, write
 
 TAP = claviger.Tap()
@@ -36,8 +35,7 @@ def check(name, change, value, message=''):
         member.process.send_signal(signal.SIGHUP)
     TAP.ok(
         wait_until(
-            lambda: message in claviger.log_since(member, position)
-            and metric() == value,
+            lambda: message in member.log_since(position) and metric() == value,
             60,
         ),
         name,

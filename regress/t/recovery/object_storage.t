@@ -12,7 +12,7 @@ from claviger.storage import s3
 
 s3.install()
 tap = claviger.Tap()
-archive = tempfile.mkdtemp(dir=claviger._tmp)
+archive = tempfile.mkdtemp(dir=claviger.TMP)
 server = claviger.Server(['--archive-directory=' + archive]).start()
 shell = document.Shell(
     no_proxy='*',

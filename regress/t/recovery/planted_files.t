@@ -21,9 +21,9 @@ import subprocess
 import grpc
 
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.client import console
 from claviger.harness import privileges
-from claviger.server.cluster import ROOT_PASSWORD
 from claviger.storage import archives
 from claviger.storage.encryption import (
     files,
@@ -61,7 +61,7 @@ UNNOTICED = {
 def run(name, *arguments, stdin=''):
     """The output of a program, or REFUSED."""
     done = subprocess.run(
-        one.prefix + [os.path.join(claviger.BINDIR, name), *arguments],
+        one.prefix + [claviger.program(name), *arguments],
         input=stdin,
         text=True,
         errors='replace',

@@ -5,13 +5,10 @@ import os
 import shutil
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, Tap, pb, tool
 from claviger.auth import access
 from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome
-from claviger.client.rpc import pb
-from claviger.server.catchup import tool
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.storage.archives import (
-    Tap,
     archiving,
     contents,
     directory,
@@ -24,7 +21,7 @@ from claviger.storage.archives import (
 )
 
 TAP = Tap()
-cluster = archiving(args=['--archive-timeout=20ms'], kind=access.Member)
+cluster = archiving(args=['--archive-timeout=20ms'], console=True)
 cluster[0].env.update(claviger.NO_PRECHECK)
 cluster.start()
 one, ARCHIVE = cluster[0], cluster.archive
@@ -81,7 +78,7 @@ def recovered_server(snapshot, *args):
 cluster.enable_auth()
 for i in range(20):
     one.put('k%d' % (i % 7), 'first %d' % i)
-one.call('KV/DeleteRange', key=b'k1')
+one.delete(b'k1')
 one.call('KV/Compact', revision=10)
 one.call('Lease/LeaseGrant', ID=1, TTL=5000)
 one.put('leased', 'x', lease=1)
@@ -101,7 +98,7 @@ one.call(
     memberID=one.id,
     alarm=pb.NOSPACE,
 )
-one.revoke(revoked)
+access.revoke_token(one, revoked)
 one.call('Auth/UserChangePassword', name='ann', password='second')
 one.put('by ann', 'x', token=one.login('ann', 'second'))
 outcome(lambda: one.put('refused', 'x', lease=99))
@@ -118,7 +115,7 @@ one.call(
     ],
 )
 good = mark()
-one.call('KV/DeleteRange', key=b'\0', range_end=b'\0', token=kept)
+one.delete(b'\0', range_end=b'\0', token=kept)
 one.call('Auth/UserChangePassword', name='ann', password='third')
 last = mark()
 one.kill9()
@@ -164,7 +161,7 @@ def test_targets():
         (['--target-time', '2999-01-01 00:00'], 'zone'),
         (['--target-index', 50, '--target-revision', 25], 'only one target'),
     ):
-        TAP.says(
+        TAP.contains(
             recover(base, ARCHIVE, *options),
             text,
             'recovery is refused with the options %s' % options,
@@ -219,7 +216,7 @@ def test_damage():
     ):
         copy = copy_of_archive()
         harm(files(copy)[number])
-        TAP.says(
+        TAP.contains(
             recover(base, copy),
             'the archive lacks entries',
             'recovery is refused with a damaged archive: %s file' % name,
@@ -241,7 +238,7 @@ def test_damage():
     )
     copy = copy_of_archive()
     set_format(files(copy)[-1], 1)
-    TAP.says(
+    TAP.contains(
         recover(base, copy),
         'has archive format 1',
         'recovery refuses an archive file of an earlier format',
@@ -298,7 +295,7 @@ def test_server():
         contents(last),
         "the recovered server's archive files do not affect recovery of the old timeline",
     )
-    TAP.says(
+    TAP.contains(
         messages_of_recovery(base),
         'has a later timeline of this member, ' + other['timeline'],
         'a recovery of the abandoned history warns of the new one',
@@ -307,7 +304,7 @@ def test_server():
         'later timeline' not in messages_of_recovery(newer),
         'a recovery of the newest timeline gives no warning about a later one',
     )
-    TAP.says(
+    TAP.contains(
         recover(base, ARCHIVE, '--timeline', other['timeline']),
         'different histories',
         'recovery refuses to combine the old and the new timeline',
@@ -316,12 +313,12 @@ def test_server():
     for path in files(copy):
         if other['timeline'] not in path:
             os.remove(path)
-    TAP.says(
+    TAP.contains(
         recover(base, copy),
         'no files for timeline',
         'recovery does not continue an old snapshot with the new timeline',
     )
-    TAP.says(
+    TAP.contains(
         recover(base, copy, '--timeline', other['timeline']),
         'another history',
         'recovery refuses a diverged timeline even if --timeline names it',
@@ -405,7 +402,7 @@ def test_output():
     text = tool(
         'clav_restore', good, '--archive', ARCHIVE, '--output', good + '.later'
     )[1]
-    TAP.says(
+    TAP.contains(
         text,
         'are valid again',
         'a recovery warns that revoked permissions may be valid again',
@@ -427,13 +424,13 @@ def test_output():
         outcome(lambda: new.get('a', token=new.login(name, 'e')))
         snapshot = save(new)
         new.stop()
-        TAP.says(
+        TAP.contains(
             new.log_text(),
             'e\\u009b2J\\u202e\u00e4',
             'control characters in a user name are escaped in the %s log'
             % form,
         )
-    TAP.says(
+    TAP.contains(
         tool('clav_dump', snapshot)[1],
         'e\\u009b2J\\u202e\u00e4',
         'control characters in a user name are escaped by clav_dump',

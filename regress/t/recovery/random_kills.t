@@ -15,7 +15,6 @@ import time
 
 import claviger
 from claviger.client.jsonclient import JsonClient
-from claviger.client.rpc import get
 from claviger.faults import injection
 from claviger.workload.leasework import User, check, revoke_long, state_of
 from claviger.workload.watchcheck import Follower
@@ -53,7 +52,7 @@ def main():
         for user in users:
             user.start()
         # the random moment is one of the load, however long that takes to begin
-        injection.wait_for(
+        claviger.wait_until(
             lambda: writers.errors
             or writers.count() > 20
             and gateway.count() > 1
@@ -78,7 +77,7 @@ def main():
         bad_leases += check(users, restarted, died, found_leases, keys, seen)
         leases += sum(len(user.leases) for user in users)
         revoke_long(client, found_leases)
-        revision = get(client, b'w/').header.revision
+        revision = client.range(b'w/').header.revision
         for follower in followers:
             bad_watches += follower.check(new + puts, revision)
         # all of it now and then, and at the end; else what is new

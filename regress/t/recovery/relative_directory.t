@@ -5,11 +5,10 @@ import glob
 import os
 
 import claviger
-from claviger.server import cluster
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
-SERVER = cluster.Cluster(1)[0]
+SERVER = claviger.Cluster(1)[0]
 SERVER.args += [
     '--data-dir=./' + os.path.basename(SERVER.data),
     '--checkpoint-interval=100',

@@ -10,13 +10,9 @@ import threading
 import grpc
 
 import claviger
-from claviger import error_of
-from claviger.client.rpc import auth, put, token_of
+from claviger import authpb, error_of, pb, token_of
 from claviger.faults import injection
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
-A = P['authpb']
 TAP = claviger.Tap()
 KV = 'etcdserverpb.KV/'
 ROUNDS = int(os.environ.get('RESTART_ROUNDS', '5'))
@@ -28,81 +24,66 @@ def log_in(server, name, password):
 
 def everything(client):
     """All that a client can see of the state, revisions included."""
-    kvs = client.call(
-        KV + 'Range',
-        E.RangeRequest(key=b'\0', range_end=b'\0'),
-        E.RangeResponse,
-    )
-    users = auth(client, 'UserList').users
-    roles = auth(client, 'RoleList').roles
+    kvs = client.range(b'\0', range_end=b'\0')
+    users = client.call('Auth/UserList').users
+    roles = client.call('Auth/RoleList').roles
     return {
         'revision': kvs.header.revision,
         'kvs': [kv.SerializeToString() for kv in kvs.kvs],
         'users': {
-            u: list(auth(client, 'UserGet', name=u).roles) for u in users
+            u: list(client.call('Auth/UserGet', name=u).roles) for u in users
         },
         'roles': {
             r: [
                 p.SerializeToString()
-                for p in auth(client, 'RoleGet', role=r).perm
+                for p in client.call('Auth/RoleGet', role=r).perm
             ]
             for r in roles
         },
-        'auth_revision': auth(client, 'AuthStatus').authRevision,
-        'enabled': auth(client, 'AuthStatus').enabled,
+        'auth_revision': client.call('Auth/AuthStatus').authRevision,
+        'enabled': client.call('Auth/AuthStatus').enabled,
     }
 
 
 def set_up(client):
     for name in ('root', 'alice', 'gone'):
-        auth(client, 'UserAdd', name=name, password=name)
-    auth(
-        client,
-        'UserAdd',
+        client.call('Auth/UserAdd', name=name, password=name)
+    client.call(
+        'Auth/UserAdd',
         name='cert',
-        options=A.UserAddOptions(no_password=True),
+        options=authpb.UserAddOptions(no_password=True),
     )
     for name in ('root', 'r', 'r2'):
-        auth(client, 'RoleAdd', name=name)
+        client.call('Auth/RoleAdd', name=name)
     for key, end, kind in (
         (b'a', b'b', 2),
         (b'k', b'', 0),
         (b'x', b'\0', 1),
         (b'\xff\x00', b'\xff\x01', 2),
     ):
-        auth(
-            client,
-            'RoleGrantPermission',
+        client.call(
+            'Auth/RoleGrantPermission',
             name='r',
-            perm=A.Permission(permType=kind, key=key, range_end=end),
+            perm=authpb.Permission(permType=kind, key=key, range_end=end),
         )
-    auth(client, 'RoleRevokePermission', role='r', key=b'k')
+    client.call('Auth/RoleRevokePermission', role='r', key=b'k')
     for user, role in (('root', 'root'), ('alice', 'r'), ('alice', 'r2')):
-        auth(client, 'UserGrantRole', user=user, role=role)
-    auth(client, 'UserDelete', name='gone')
-    auth(client, 'RoleDelete', role='r2')
+        client.call('Auth/UserGrantRole', user=user, role=role)
+    client.call('Auth/UserDelete', name='gone')
+    client.call('Auth/RoleDelete', role='r2')
     for i in range(300):
-        put(client, b'key%03d' % (i % 100), b'v%d' % i)
-    put(client, b'big', os.urandom(1000000))
-    put(client, b'\0\xff', b'')
+        client.put(b'key%03d' % (i % 100), b'v%d' % i)
+    client.put(b'big', os.urandom(1000000))
+    client.put(b'\0\xff', b'')
+    client.delete(b'key05', range_end=b'key06')
     client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'key05', range_end=b'key06'),
-        E.DeleteRangeResponse,
+        'KV/Txn',
+        success=[
+            pb.RequestOp(request_put=pb.PutRequest(key=b't%d' % i, value=b'x'))
+            for i in range(5)
+        ],
     )
-    client.call(
-        KV + 'Txn',
-        E.TxnRequest(
-            success=[
-                E.RequestOp(
-                    request_put=E.PutRequest(key=b't%d' % i, value=b'x')
-                )
-                for i in range(5)
-            ]
-        ),
-        E.TxnResponse,
-    )
-    auth(client, 'AuthEnable')
+    client.call('Auth/AuthEnable')
 
 
 def check_same(server, before, old_token, how):
@@ -113,13 +94,11 @@ def check_same(server, before, old_token, how):
         '%s: keys, users, roles and revisions are as before' % how,
     )
     TAP.equal(
-        error_of(lambda: put(old_token, b'a', b'b')),
+        error_of(lambda: old_token.put(b'a', b'b')),
         (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
         '%s: old tokens are invalid' % how,
     )
-    old = client.call(
-        KV + 'Range', E.RangeRequest(key=b'key000', revision=5), E.RangeResponse
-    )
+    old = client.range(b'key000', revision=5)
     TAP.equal(
         [kv.value for kv in old.kvs], [b'v0'], '%s: history can be read' % how
     )
@@ -133,7 +112,9 @@ def writer(client, number, acknowledged, stop):
     while not stop.is_set():
         key = b'w/%d/%d' % (number, i)
         try:
-            acknowledged.append((key, put(client, key, b'%d' % i)))
+            acknowledged.append(
+                (key, client.put(key, b'%d' % i).header.revision)
+            )
             i += 1
         except grpc.RpcError:
             return
@@ -165,11 +146,7 @@ def kill_under_load(server, kill):
 
 def check_acknowledged(server, acknowledged, how):
     client = log_in(server, 'root', 'root')
-    answer = client.call(
-        KV + 'Range',
-        E.RangeRequest(key=b'w/', range_end=b'w0'),
-        E.RangeResponse,
-    )
+    answer = client.range(b'w/', range_end=b'w0')
     found = {kv.key: kv.mod_revision for kv in answer.kvs}
     missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
     TAP.ok(
@@ -183,11 +160,7 @@ def check_acknowledged(server, acknowledged, how):
         list(range(revisions[0], revisions[0] + len(revisions))),
         '%s: revisions have no gap' % how,
     )
-    client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'w/', range_end=b'w0'),
-        E.DeleteRangeResponse,
-    )
+    client.delete(b'w/', range_end=b'w0')
     return client
 
 
@@ -264,16 +237,16 @@ def main():
 
     # a backend: its own connection and nothing else
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
-    put(other, b'a', b'1')
+    other.put(b'a', b'1')
     mine = injection.Raw(server, one.token)
     TAP.ok(
-        mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))),
+        mine.wait(mine.send(KV + 'Put', pb.PutRequest(key=b'a', value=b'2'))),
         'a put is answered on the connection whose backend will be killed',
     )
     backend = claviger.backend_of(server, mine.socket)
     os.kill(backend, signal.SIGKILL)
     TAP.ok(
-        all(put(other, b'a', b'%d' % i) for i in range(50)),
+        all(other.put(b'a', b'%d' % i).header.revision for i in range(50)),
         'other connections keep working when a backend is killed',
     )
     TAP.ok(not mine.wait(0), 'the connection of a killed backend is closed')
@@ -283,7 +256,7 @@ def main():
     )
     TAP.ok(
         error_of(
-            lambda: put(claviger.Client(server, token=one.token), b'a', b'3')
+            lambda: claviger.Client(server, token=one.token).put(b'a', b'3')
         )
         is None,
         "the token of a killed backend's client works on a new connection",
@@ -309,10 +282,10 @@ def main():
     # only the postmaster grants memory, so the backend waits outside its event
     # loop
     client = log_in(server, 'root', 'root')
-    put(client, b'a')
+    client.put(b'a', b'v')
     children = [process.pid for process in claviger.processes(server)]
     server.process.send_signal(signal.SIGSTOP)
-    assert error_of(lambda: put(client, b'a', bytes(1400000), timeout=1))
+    assert error_of(lambda: client.put(b'a', bytes(1400000), timeout=1))
     server.process.kill()
     server.process.wait()
     TAP.ok(

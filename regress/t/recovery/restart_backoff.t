@@ -14,10 +14,7 @@ import signal
 import time
 
 import claviger
-from claviger import raft_worker
-from claviger.client.rpc import get, put
-from claviger.faults import injection
-from claviger.faults.injection import wait_for
+from claviger import raft_worker, wait_until
 
 TAP = claviger.Tap()
 
@@ -31,8 +28,7 @@ def kill_worker(server):
         return None
     took = time.time() - died
     said = re.search(
-        r'start over from disk(?: in (\d+) ms)?',
-        claviger.log_since(server, position),
+        r'start over from disk(?: in (\d+) ms)?', server.log_since(position)
     )
     pause = int(said.group(1) or 0)
     return (
@@ -48,14 +44,12 @@ def set_longest(server, text):
     if server.process is not None:
         position = os.path.getsize(server.log)
         os.kill(server.process.pid, signal.SIGHUP)
-        wait_for(
-            lambda: 'settings reloaded' in claviger.log_since(server, position)
-        )
+        wait_until(lambda: 'settings reloaded' in server.log_since(position))
 
 
 def end_soon():
     """Each write ends the worker, as with a full disk."""
-    points = injection.Points([('log-before-write', 'error:28')])
+    points = claviger.Points([('log-before-write', 'error:28')])
     server = claviger.Server(
         args=['--worker-restart-pause=30s'], env=points.env()
     ).start()
@@ -64,7 +58,7 @@ def end_soon():
         position = os.path.getsize(server.log)
         points.arm('log-before-write', 'error:28')
         client = claviger.Client(server)
-        claviger.error_of(lambda: put(client, b'a', b'b'))
+        claviger.error_of(lambda: client.put(b'a', b'b'))
         client.close()
         if not claviger.wait_restart(server, position):
             break
@@ -72,7 +66,7 @@ def end_soon():
             int(ms or 0)
             for ms in re.findall(
                 r'start over from disk(?: in (\d+) ms)?',
-                claviger.log_since(server, position),
+                server.log_since(position),
             )
         ]
     TAP.equal(
@@ -88,9 +82,7 @@ def no_memory_to_start_over():
     server = claviger.Server().start()
     resource.prlimit(server.process.pid, resource.RLIMIT_AS, (1 << 30, 1 << 30))
     os.kill(raft_worker(server), signal.SIGKILL)
-    status, log = server.process.wait(60 * claviger.SLOW), claviger.log_since(
-        server, 0
-    )
+    status, log = server.process.wait(60 * claviger.SLOW), server.log_since(0)
     TAP.ok(
         status == 1 and 'could not reserve' in log,
         'without room for new shared memory the server ends with an error',
@@ -104,7 +96,7 @@ def main():
     set_longest(server, '30s')
     server.start()
     client = claviger.Client(server)
-    revision = put(client, b'k', b'v')
+    revision = client.put(b'k', b'v').header.revision
     client.close()
     TAP.equal(
         [kill_worker(server) for _ in range(6)],
@@ -115,22 +107,19 @@ def main():
     # the next pause is the longest of this test, which leaves time for the stop
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
-    wait_for(
-        lambda: 'start over from disk in'
-        in claviger.log_since(server, position)
-    )
+    wait_until(lambda: 'start over from disk in' in server.log_since(position))
     TAP.equal(
         server.stop(), 0, 'the server shuts down cleanly during a restart delay'
     )
     TAP.ok(
-        'not starting over' in claviger.log_since(server, position),
+        'not starting over' in server.log_since(position),
         'a shutdown during a restart delay logs that the server is not starting over',
-        claviger.log_since(server, position),
+        server.log_since(position),
     )
     server.start()
     client = claviger.Client(server)
     TAP.equal(
-        get(client, b'k').kvs[0].mod_revision,
+        client.range(b'k').kvs[0].mod_revision,
         revision,
         'acknowledged data survives a shutdown during a restart delay',
     )
@@ -140,13 +129,10 @@ def main():
         kill_worker(server)
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
-    wait_for(
-        lambda: 'start over from disk in'
-        in claviger.log_since(server, position)
-    )
+    wait_until(lambda: 'start over from disk in' in server.log_since(position))
     client = claviger.Client(server)
     TAP.equal(
-        get(client, b'k').kvs[0].mod_revision,
+        client.range(b'k').kvs[0].mod_revision,
         revision,
         'a request sent during a restart delay is answered after the restart',
     )
@@ -156,7 +142,7 @@ def main():
     # worker_restart_pause
     set_longest(server, '100ms')
     served_at = time.monotonic() + 2 * 0.1
-    wait_for(lambda: time.monotonic() > served_at)
+    wait_until(lambda: time.monotonic() > served_at)
     TAP.equal(
         kill_worker(server),
         0,
@@ -164,7 +150,7 @@ def main():
     )
     client = claviger.Client(server)
     TAP.equal(
-        get(client, b'k').kvs[0].mod_revision,
+        client.range(b'k').kvs[0].mod_revision,
         revision,
         'acknowledged data survives repeated restarts of the raft worker',
     )

@@ -8,20 +8,18 @@ import subprocess
 import time
 
 import claviger
-from claviger.client.rpc import call, put
-from claviger.server import cluster
 from claviger.storage import archives, encryption
 from claviger.storage.restores import delete, state, stopped
 
 TAP = claviger.Tap()
 KEY = '--encryption-key-file=' + encryption.key_file(encryption.master_key())
-LOGIN = '--login=' + encryption.key_file('root:' + cluster.ROOT_PASSWORD)
+LOGIN = '--login=' + encryption.key_file('root:' + claviger.ROOT_PASSWORD)
 
 
 def launch(*options, file=None, access=(KEY, LOGIN), inject=''):
     return subprocess.Popen(
         [
-            os.path.join(claviger.BINDIR, 'clav_restore'),
+            claviger.program('clav_restore'),
             file or snapshot,
             '--prefix=/p/',
             '-e',
@@ -47,9 +45,9 @@ def restore(*options, **more):
 
 def test_default():
     delete(kv, b'/p/')
-    call(kv, 'Lease/LeaseRevoke', ID=2)
-    put(kv, b'/p/07', b'later')
-    call(kv, 'KV/Compact', revision=put(kv, b'/p/new', b'later'))
+    kv.call('Lease/LeaseRevoke', ID=2)
+    kv.put(b'/p/07', b'later')
+    kv.call('KV/Compact', revision=kv.put(b'/p/new', b'later').header.revision)
     later = state(kv, b'/p/')
     plan = restore('--dry-run')
     TAP.equal(state(kv, b'/p/'), later, 'the dry run writes nothing')
@@ -72,7 +70,7 @@ def test_default():
 
 
 def test_exact():
-    revision = put(kv, b'/p/08', b'later')
+    revision = kv.put(b'/p/08', b'later').header.revision
     TAP.like(
         restore('--exact', '--if-revision=%d' % (revision - 1)),
         '0 created, 1 updated, 1 deleted, 2 skipped',
@@ -114,18 +112,17 @@ def test_failures():
 
 
 def test_permissions():
-    grant = lambda kind: call(
-        kv,
+    grant = lambda kind: kv.call(
         'Auth/RoleGrantPermission',
         name='app',
         perm={'permType': kind, 'key': b'/p/', 'range_end': b'/p0'},
     )
-    call(kv, 'Auth/RoleAdd', name='app')
-    call(kv, 'Auth/UserAdd', name='ann', password='ann')
-    call(kv, 'Auth/UserGrantRole', user='ann', role='app')
+    kv.call('Auth/RoleAdd', name='app')
+    kv.call('Auth/UserAdd', name='ann', password='ann')
+    kv.call('Auth/UserGrantRole', user='ann', role='app')
     ann = [KEY, '-u', 'ann:ann']
-    put(kv, b'/foreign', lease=1)
-    call(kv, 'KV/DeleteRange', key=b'/p/leased')
+    kv.put(b'/foreign', b'v', lease=1)
+    kv.delete(b'/p/leased')
     grant('READ')
     output = restore(access=ann)
     TAP.like(
@@ -154,15 +151,15 @@ def test_permissions():
 
 def test_races():
     delete(kv, b'/p/')
-    put(kv, b'/p/01', b'bad')
-    put(kv, b'/p/extra', b'bad')
+    kv.put(b'/p/01', b'bad')
+    kv.put(b'/p/extra', b'bad')
     theirs = {key: (b'theirs', 0) for key in (b'/p/00', b'/p/01', b'/p/extra')}
     process = launch('--exact', inject='online-before-txn@1=stop')
     with stopped(process.pid):
         for key in theirs:
-            put(kv, key, b'theirs')
-        call(kv, 'Lease/LeaseRevoke', ID=1)
-        call(kv, 'Lease/LeaseGrant', ID=1, TTL=9000)
+            kv.put(key, b'theirs')
+        kv.call('Lease/LeaseRevoke', ID=1)
+        kv.call('Lease/LeaseGrant', ID=1, TTL=9000)
     del saved[b'/p/leased']
     TAP.like(
         finish(process),
@@ -183,8 +180,7 @@ def test_races():
     delete(kv, b'/p/')
     process = launch(inject='online-before-txn@8=stop')
     with stopped(process.pid):
-        call(
-            kv,
+        kv.call(
             'Maintenance/Alarm',
             action='ACTIVATE',
             memberID=member.id,
@@ -196,8 +192,7 @@ def test_races():
         % len(state(kv, b'/p/')),
         'a restore that fails midway reports how many keys it has created',
     )
-    call(
-        kv,
+    kv.call(
         'Maintenance/Alarm',
         action='DEACTIVATE',
         memberID=member.id,
@@ -213,7 +208,7 @@ def test_sources():
         '--target-revision restores an earlier revision from the snapshot',
     )
 
-    revision = put(kv, b'/p/archived')
+    revision = kv.put(b'/p/archived', b'v').header.revision
     want = state(kv, b'/p/')
     claviger.wait_until(
         lambda: restore(
@@ -281,14 +276,14 @@ members.enable_auth()
 member = members[0]
 kv = claviger.Client(member, token=members.token)
 for i in range(40):
-    put(kv, b'/p/%02d' % i, b'%d' % i * 12000)
-put(kv, b'/p/\0\xff', b'')
+    kv.put(b'/p/%02d' % i, b'%d' % i * 12000)
+kv.put(b'/p/\0\xff', b'')
 for lease, name in (1, b'/p/leased'), (2, b'/p/lost'):
-    put(kv, name, lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID)
+    kv.put(name, b'v', lease=kv.call('Lease/LeaseGrant', ID=lease, TTL=9000).ID)
 snapshot = archives.save(member)
 saved = state(kv, b'/p/')
 del saved[b'/p/lost']
-put(kv, b'/q/other')
+kv.put(b'/q/other', b'v')
 for test in (
     test_default,
     test_exact,

@@ -14,17 +14,14 @@ import subprocess
 import grpc
 
 import claviger
-from claviger import error_of, run, wait_until
+from claviger import authpb, error_of, run, wait_until
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 KV, MA, AU, LE = (
     'etcdserverpb.%s/' % s for s in ('KV', 'Maintenance', 'Auth', 'Lease')
 )
 RESTORE, DUMP = (
-    os.path.join(claviger.BINDIR, name)
-    for name in ('clav_restore', 'clav_dump')
+    claviger.program(name) for name in ('clav_restore', 'clav_dump')
 )
 COMPACTED = (
     grpc.StatusCode.OUT_OF_RANGE,
@@ -41,58 +38,30 @@ class Side:
 
     def log_in(self):
         answer = self.client.call(
-            AU + 'Authenticate',
-            E.AuthenticateRequest(name='root', password='pw'),
-            E.AuthenticateResponse,
+            AU + 'Authenticate', name='root', password='pw'
         )
         self.client.token = answer.token
 
-    def call(self, method, request, response):
-        return self.client.call(method, request, response)
-
     def state(self):
-        keys = self.call(
+        keys = self.client.call(KV + 'Range', key=b'\0', range_end=b'\0')
+        old = self.client.call(
             KV + 'Range',
-            E.RangeRequest(key=b'\0', range_end=b'\0'),
-            E.RangeResponse,
+            key=b'\0',
+            range_end=b'\0',
+            revision=keys.header.revision - 5,
         )
-        old = self.call(
-            KV + 'Range',
-            E.RangeRequest(
-                key=b'\0', range_end=b'\0', revision=keys.header.revision - 5
-            ),
-            E.RangeResponse,
-        )
-        users = self.call(
-            AU + 'UserList', E.AuthUserListRequest(), E.AuthUserListResponse
-        ).users
+        users = self.client.call(AU + 'UserList').users
         roles = {
-            u: list(
-                self.call(
-                    AU + 'UserGet',
-                    E.AuthUserGetRequest(name=u),
-                    E.AuthUserGetResponse,
-                ).roles
-            )
+            u: list(self.client.call(AU + 'UserGet', name=u).roles)
             for u in users
         }
-        role = self.call(
-            AU + 'RoleGet',
-            E.AuthRoleGetRequest(role='r'),
-            E.AuthRoleGetResponse,
-        ).perm
-        status = self.call(
-            AU + 'AuthStatus', E.AuthStatusRequest(), E.AuthStatusResponse
-        )
-        leases = self.call(
-            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ).leases
+        role = self.client.call(AU + 'RoleGet', role='r').perm
+        status = self.client.call(AU + 'AuthStatus')
+        leases = self.client.call(LE + 'LeaseLeases').leases
         attached = [
             list(
-                self.call(
-                    LE + 'LeaseTimeToLive',
-                    E.LeaseTimeToLiveRequest(ID=lease.ID, keys=True),
-                    E.LeaseTimeToLiveResponse,
+                self.client.call(
+                    LE + 'LeaseTimeToLive', ID=lease.ID, keys=True
                 ).keys
             )
             for lease in leases
@@ -110,68 +79,39 @@ class Side:
 
     def hashes(self):
         return (
-            self.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash,
-            self.call(MA + 'Hash', E.HashRequest(), E.HashResponse).hash,
+            self.client.call(MA + 'HashKV').hash,
+            self.client.call(MA + 'Hash').hash,
         )
 
 
 def make_source():
     # root logs in once
     side = Side(claviger.Server(args=['--auth-token-ttl', '36000']).start())
-    put = lambda key, value, lease=0: side.call(
-        KV + 'Put',
-        E.PutRequest(key=key, value=value, lease=lease),
-        E.PutResponse,
+    put = lambda key, value, lease=0: side.client.call(
+        KV + 'Put', key=key, value=value, lease=lease
     )
     for i in range(200):
         put(b'key%d' % (i % 50), b'value %d' % i)
-    side.call(
-        LE + 'LeaseGrant',
-        E.LeaseGrantRequest(ID=4711, TTL=3000),
-        E.LeaseGrantResponse,
-    )
+    side.client.call(LE + 'LeaseGrant', ID=4711, TTL=3000)
     put(b'leased', b'x', 4711)
     put(b'\xff\0binary', b'\xfe\n"\\')
-    side.call(
-        KV + 'Compact', E.CompactionRequest(revision=100), E.CompactionResponse
-    )
+    side.client.call(KV + 'Compact', revision=100)
     for name in ('root', 'bob'):
-        side.call(
-            AU + 'UserAdd',
-            E.AuthUserAddRequest(name=name, password='pw'),
-            E.AuthUserAddResponse,
-        )
+        side.client.call(AU + 'UserAdd', name=name, password='pw')
     for name in ('root', 'r'):
-        side.call(
-            AU + 'RoleAdd',
-            E.AuthRoleAddRequest(name=name),
-            E.AuthRoleAddResponse,
-        )
-    side.call(
+        side.client.call(AU + 'RoleAdd', name=name)
+    side.client.call(
         AU + 'RoleGrantPermission',
-        E.AuthRoleGrantPermissionRequest(
-            name='r',
-            perm=P['authpb'].Permission(
-                permType=2, key=b'key', range_end=b'kez'
-            ),
-        ),
-        E.AuthRoleGrantPermissionResponse,
+        name='r',
+        perm=authpb.Permission(permType=2, key=b'key', range_end=b'kez'),
     )
     for user, role in (('root', 'root'), ('bob', 'r')):
-        side.call(
-            AU + 'UserGrantRole',
-            E.AuthUserGrantRoleRequest(user=user, role=role),
-            E.AuthUserGrantRoleResponse,
-        )
-    side.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+        side.client.call(AU + 'UserGrantRole', user=user, role=role)
+    side.client.call(AU + 'AuthEnable')
     side.log_in()
     for i in range(5):
         put(b'key%d' % i, b'late')
-    side.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'key7'),
-        E.DeleteRangeResponse,
-    )
+    side.client.call(KV + 'DeleteRange', key=b'key7')
     return side
 
 
@@ -216,23 +156,13 @@ def test_comes_back(source, path):
         side.hashes(), hashes, 'a restored server has the same Hash and HashKV'
     )
     bob = claviger.Client(side.server)
-    bob.token = bob.call(
-        AU + 'Authenticate',
-        E.AuthenticateRequest(name='bob', password='pw'),
-        E.AuthenticateResponse,
-    ).token
+    bob.token = bob.call(AU + 'Authenticate', name='bob', password='pw').token
     TAP.equal(
-        error_of(
-            lambda: bob.call(
-                KV + 'Put', E.PutRequest(key=b'other'), E.PutResponse
-            )
-        ),
+        error_of(lambda: bob.call(KV + 'Put', key=b'other')),
         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'),
         "a restored server denies a write outside the user's permissions",
     )
-    revision = bob.call(
-        KV + 'Put', E.PutRequest(key=b'key1'), E.PutResponse
-    ).header.revision
+    revision = bob.call(KV + 'Put', key=b'key1').header.revision
     TAP.equal(
         revision,
         want[0] + 1,
@@ -240,20 +170,14 @@ def test_comes_back(source, path):
     )
 
     def put_with_short_lease():
-        lease = side.call(
-            LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=1), E.LeaseGrantResponse
-        ).ID
-        side.call(
-            KV + 'Put', E.PutRequest(key=b'short', lease=lease), E.PutResponse
-        )
+        lease = side.client.call(LE + 'LeaseGrant', TTL=1).ID
+        side.client.call(KV + 'Put', key=b'short', lease=lease)
 
     # the lease may expire before the put
     assert wait_until(lambda: error_of(put_with_short_lease) is None)
     TAP.ok(
         wait_until(
-            lambda: not side.call(
-                KV + 'Range', E.RangeRequest(key=b'short'), E.RangeResponse
-            ).kvs
+            lambda: not side.client.call(KV + 'Range', key=b'short').kvs
         ),
         'leases expire on a restored server with authentication enabled',
     )
@@ -261,14 +185,10 @@ def test_comes_back(source, path):
     side.server.start()
     again = claviger.Client(side.server)
     again.token = again.call(
-        AU + 'Authenticate',
-        E.AuthenticateRequest(name='bob', password='pw'),
-        E.AuthenticateResponse,
+        AU + 'Authenticate', name='bob', password='pw'
     ).token
     TAP.equal(
-        again.call(KV + 'Range', E.RangeRequest(key=b'key1'), E.RangeResponse)
-        .kvs[0]
-        .mod_revision,
+        again.call(KV + 'Range', key=b'key1').kvs[0].mod_revision,
         revision,
         'a write to a restored server survives kill -9',
     )
@@ -287,9 +207,7 @@ def test_bump(source, path):
         '--initial-cluster-token',
         'another',
     )
-    now = side.call(
-        KV + 'Range', E.RangeRequest(key=b'leased'), E.RangeResponse
-    )
+    now = side.client.call(KV + 'Range', key=b'leased')
     TAP.equal(
         now.header.revision,
         revision + 1000000,
@@ -298,10 +216,8 @@ def test_bump(source, path):
     TAP.equal(now.kvs[0].value, b'x', '--bump-revision preserves the keys')
     TAP.equal(
         error_of(
-            lambda: side.call(
-                KV + 'Range',
-                E.RangeRequest(key=b'leased', revision=revision),
-                E.RangeResponse,
+            lambda: side.client.call(
+                KV + 'Range', key=b'leased', revision=revision
             )
         ),
         COMPACTED,
@@ -309,9 +225,7 @@ def test_bump(source, path):
     )
     TAP.ok(
         now.header.cluster_id
-        != source.call(
-            MA + 'Status', E.StatusRequest(), E.StatusResponse
-        ).header.cluster_id,
+        != source.client.call(MA + 'Status').header.cluster_id,
         'another cluster token gives the restored server another cluster ID',
     )
     side.server.stop()
@@ -465,10 +379,10 @@ def test_cut_short(path, directory):
         process.wait()
         # its child has the lock until it is gone, too
         wait_until(
-            lambda: not claviger._group_lives(process.pid, server.data), 30
+            lambda: not claviger.group_lives(process.pid, server.data), 30
         )
-        code, text = run(
-            os.path.join(claviger.BINDIR, 'claviger'),
+        code, text = claviger.tool(
+            'claviger',
             '--data-dir',
             server.data,
             '--listen-client-urls',
@@ -506,13 +420,8 @@ def test_in_place(source, path):
         *args,
         env=dict(os.environ, CLAVIGER_INJECT=inject),
     )
-    prepare = lambda data: run(
-        os.path.join(claviger.BINDIR, 'clav_ctl'),
-        'init',
-        '-D',
-        data,
-        '--',
-        *server.args,
+    prepare = lambda data: claviger.tool(
+        'clav_ctl', 'init', '-D', data, '--', *server.args
     )
     prepare(server.data + '2')
     TAP.equal(
@@ -530,9 +439,7 @@ def test_in_place(source, path):
     with open(server.data + '/claviger.conf', 'a') as file:
         file.write('raft_log_segment_bytes = 1048576; log_level = "fatal";')
     server.args.append('--log-level=info')
-    Side(server.start()).call(
-        KV + 'Put', E.PutRequest(key=b'precious'), E.PutResponse
-    )
+    server.start().put(b'precious')
     TAP.like(
         restore('--replace')[1],
         'is in use',
@@ -584,11 +491,8 @@ def test_in_place(source, path):
         ):
             break
         if os.path.exists(server.data + '/claviger.restore'):
-            text = run(
-                os.path.join(claviger.BINDIR, 'claviger'),
-                '--check',
-                '--data-dir',
-                server.data,
+            text = claviger.tool(
+                'claviger', '--check', '--data-dir', server.data
             )[1]
             wrong += [(step, text)] * (
                 'only partially restored' not in text
@@ -722,7 +626,7 @@ def test_dump_of_a_server(source, directory):
     ca = claviger.make_certificates(directory)
     certificate = lambda name: os.path.join(directory, name)
     server = claviger.Server(
-        tls=True,
+        scheme='https',
         args=[
             '--cert-file',
             certificate('server.crt'),

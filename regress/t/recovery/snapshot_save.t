@@ -14,13 +14,12 @@ import time
 import grpc
 
 import claviger
+from claviger import pb
 
-E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
+MA = 'etcdserverpb.Maintenance/'
 RESTORE, DUMP = (
-    os.path.join(claviger.BINDIR, name)
-    for name in ('clav_restore', 'clav_dump')
+    claviger.program(name) for name in ('clav_restore', 'clav_dump')
 )
 MB = 1024 * 1024
 
@@ -36,9 +35,9 @@ class World:
         stub = client.channel.unary_stream(
             '/' + MA + 'Snapshot',
             request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=E.SnapshotResponse.FromString,
+            response_deserializer=pb.SnapshotResponse.FromString,
         )
-        return client, stub(E.SnapshotRequest(), timeout=120 * claviger.SLOW)
+        return client, stub(pb.SnapshotRequest(), timeout=120 * claviger.SLOW)
 
     def snapshot(self):
         client, stream = self.open()
@@ -56,11 +55,7 @@ class World:
 
     def fill(self, megabytes):
         for i in range(megabytes * 10):
-            self.client.call(
-                KV + 'Put',
-                E.PutRequest(key=b'fill%04d' % i, value=os.urandom(100 * 1024)),
-                E.PutResponse,
-            )
+            self.client.put(b'fill%04d' % i, os.urandom(100 * 1024))
 
     def stop(self):
         self.client.close()
@@ -77,9 +72,7 @@ def dump(path):
 
 
 def test_form(world):
-    world.client.call(
-        KV + 'Put', E.PutRequest(key=b'k', value=b'v'), E.PutResponse
-    )
+    world.client.put(b'k', b'v')
     messages = world.snapshot()
     data = b''.join(m.blob for m in messages[:-1])
     left = len(data)
@@ -125,18 +118,15 @@ def test_whole_while_written(world):
             while not stop.is_set():
                 i += 1
                 client.call(
-                    KV + 'Txn',
-                    E.TxnRequest(
-                        success=[
-                            E.RequestOp(
-                                request_put=E.PutRequest(
-                                    key=b'%s%d' % (side, n), value=b'%d' % i
-                                )
+                    'KV/Txn',
+                    success=[
+                        pb.RequestOp(
+                            request_put=pb.PutRequest(
+                                key=b'%s%d' % (side, n), value=b'%d' % i
                             )
-                            for side in (b'left', b'right')
-                        ]
-                    ),
-                    E.TxnResponse,
+                        )
+                        for side in (b'left', b'right')
+                    ],
                 )
                 written[n] = i
         except grpc.RpcError as error:
@@ -214,19 +204,11 @@ def test_stalled():
     client, stream = world.open()
     next(stream)
     # a slow client is left alone until it holds up a compaction
-    revision = world.client.call(
-        KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse
-    ).header.revision
-    world.client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=revision),
-        E.CompactionResponse,
-    )
+    revision = world.client.put(b'meanwhile').header.revision
+    world.client.call('KV/Compact', revision=revision)
 
     def is_ended():
-        world.client.call(
-            KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse
-        )
+        world.client.put(b'meanwhile')
         return 'holds up a compaction' in open(world.server.log).read()
 
     TAP.ok(
@@ -266,26 +248,14 @@ def test_stalled():
 
 def test_history_goes_meanwhile(world):
     """What is being sent stays as it was, though it is deleted and compacted."""
-    hash_kv = lambda client: client.call(
-        MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse
-    )
+    hash_kv = lambda client: client.call('Maintenance/HashKV')
     want = hash_kv(world.client)
     client, stream = world.open()
     got = [next(stream).blob]
-    last = world.client.call(
-        KV + 'DeleteRange',
-        E.DeleteRangeRequest(key=b'fill', range_end=b'film'),
-        E.DeleteRangeResponse,
-    ).header.revision
-    world.client.call(
-        KV + 'Compact', E.CompactionRequest(revision=last), E.CompactionResponse
-    )
+    last = world.client.delete(b'fill', range_end=b'film').header.revision
+    world.client.call('KV/Compact', revision=last)
     for i in range(200):
-        world.client.call(
-            KV + 'Put',
-            E.PutRequest(key=b'after%d' % i, value=b'x' * 10000),
-            E.PutResponse,
-        )
+        world.client.put(b'after%d' % i, b'x' * 10000)
     got += [m.blob for m in stream]
     client.close()
     TAP.ok(
@@ -324,14 +294,8 @@ def test_backend_killed(world):
     next(stream)
     (backend,) = claviger.backends(world.server) - before
     os.kill(backend, signal.SIGKILL)
-    last = world.client.call(
-        KV + 'Put', E.PutRequest(key=b'last'), E.PutResponse
-    ).header.revision
-    world.client.call(
-        KV + 'Compact',
-        E.CompactionRequest(revision=last, physical=True),
-        E.CompactionResponse,
-    )
+    last = world.client.put(b'last').header.revision
+    world.client.call('KV/Compact', revision=last, physical=True)
     TAP.ok(
         True,
         'a backend killed while sending a snapshot does not block a physical compaction',
@@ -430,7 +394,7 @@ def test_password_is_not_shown():
     """What stands on the command line can be read by everybody on the machine."""
     for tool in (
         [DUMP, '--endpoint', '%s'],
-        [os.path.join(claviger.BINDIR, 'clav_bench'), '-e', '%s', '-o', 'put'],
+        [claviger.program('clav_bench'), '-e', '%s', '-o', 'put'],
     ):
         with socket.create_server(('127.0.0.1', 0)) as listener:
             url = 'http://127.0.0.1:%d' % listener.getsockname()[1]

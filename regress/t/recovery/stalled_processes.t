@@ -13,11 +13,12 @@ import urllib.error
 import urllib.request
 
 import claviger
+from claviger import protos
 from claviger.faults import injection
 from claviger.server import reporters
 
 TAP = claviger.Tap()
-H = claviger.load_protos()['health']
+H = protos['health']
 SERVING, NOT_SERVING = (
     H.HealthCheckResponse.SERVING,
     H.HealthCheckResponse.NOT_SERVING,
@@ -40,57 +41,57 @@ def wait(condition):
     return bool(claviger.wait_until(condition, 60, 0.1))
 
 
-class Server(claviger.Server):
+def start(*args, **env):
     """A server that needs all processes, because it has a TLS listener and a
     log file."""
+    server = claviger.Server(args, points=[HANG])
+    server.env.update(env)  # it may replace the injection points
+    del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
+    server.args += [
+        '--listen-client-urls=%s,https://127.0.0.1:%d'
+        % (server.url, claviger.free_port()),
+        '--cert-file=' + claviger.path('server.crt'),
+        '--key-file=' + claviger.path('server.key'),
+        '--log-outputs=' + server.log,
+        '--max-connections=20',
+        '--raft-log-segment-bytes=1048576',
+    ]
+    server.start()
+    assert wait(lambda: all(auxiliaries(server).values())), auxiliaries(server)
+    server.client = claviger.Client(server)
+    return server
 
-    def __init__(self, *args, **env):
-        self.points = injection.Points([HANG])
-        super().__init__(args, env=dict(self.points.env(), **env))
-        del self.env['CLAVIGER_WORKER_STALL_TIMEOUT']
-        self.args += [
-            '--listen-client-urls=%s,https://127.0.0.1:%d'
-            % (self.url, claviger.free_port()),
-            '--cert-file=%s/server.crt' % claviger._tmp,
-            '--key-file=%s/server.key' % claviger._tmp,
-            '--log-outputs=' + self.log,
-            '--max-connections=20',
-            '--raft-log-segment-bytes=1048576',
-        ]
-        self.start()
-        assert wait(lambda: all(self.pids().values())), self.pids()
-        self.client = claviger.Client(self)
 
-    def pids(self):
-        return {
-            name: claviger.auxiliary(self, name[:10]) for name in IS_ESSENTIAL
-        }
+def auxiliaries(server):
+    return {
+        name: claviger.auxiliary(server, name[:10]) for name in IS_ESSENTIAL
+    }
 
-    def has_logged(self, text):
-        return text in claviger.log_since(self, 0)
 
-    def failure(self, page):
-        """The text of a page that fails, else ''."""
-        try:
-            urllib.request.urlopen(
-                self.url + page, timeout=60 * claviger.SLOW
-            ).close()
-            return ''
-        except urllib.error.HTTPError as error:
-            return error.read().decode()
+def has_logged(server, text):
+    return text in server.log_since(0)
 
-    def grpc_health(self):
-        return self.client.call(
-            'grpc.health.v1.Health/Check',
-            H.HealthCheckRequest(),
-            H.HealthCheckResponse,
-        ).status
 
-    def is_healthy(self):
-        return (
-            not any(map(self.failure, READY_PAGES + ('/livez',)))
-            and self.grpc_health() == SERVING
-        )
+def failure(server, page):
+    """The text of a page that fails, else ''."""
+    try:
+        urllib.request.urlopen(
+            server.url + page, timeout=60 * claviger.SLOW
+        ).close()
+        return ''
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
+
+
+def grpc_health(server):
+    return server.client.call('grpc.health.v1.Health/Check').status
+
+
+def is_healthy(server):
+    return (
+        not any(failure(server, page) for page in READY_PAGES + ('/livez',))
+        and grpc_health(server) == SERVING
+    )
 
 
 def has_pinged(systemd):
@@ -104,7 +105,7 @@ def has_pinged(systemd):
 
 
 def probes(name):
-    server = Server('--worker-stall-timeout=0')
+    server = start('--worker-stall-timeout=0')
     statuses = server.client.channel.unary_stream(
         '/grpc.health.v1.Health/Watch',
         response_deserializer=H.HealthCheckResponse.FromString,
@@ -112,36 +113,36 @@ def probes(name):
     yield 'gRPC health is SERVING before the stall', next(
         statuses
     ).status == SERVING
-    pid, reason = server.pids()[name], 'the %s makes no progress' % name
+    pid, reason = auxiliaries(server)[name], 'the %s makes no progress' % name
     os.kill(pid, signal.SIGSTOP)
-    yield 'the stall is logged', wait(lambda: server.has_logged(reason))
+    yield 'the stall is logged', wait(lambda: has_logged(server, reason))
     if IS_ESSENTIAL[name]:
         yield 'the readiness pages fail and name the stalled process', wait(
-            lambda: all(reason in server.failure(page) for page in READY_PAGES)
+            lambda: all(reason in failure(server, page) for page in READY_PAGES)
         )
         yield 'clav_ctl status names the stalled process', 'not serving: ' + reason in reporters.status(
             server
         )
-        yield 'gRPC health is NOT_SERVING during the stall', server.grpc_health() == NOT_SERVING == next(
-            statuses
-        ).status
+        yield 'gRPC health is NOT_SERVING during the stall', grpc_health(
+            server
+        ) == NOT_SERVING == next(statuses).status
     else:
         yield 'the probes pass while a non-essential process is stalled', wait(
-            server.is_healthy
+            lambda: is_healthy(server)
         )
     os.kill(pid, signal.SIGCONT)
     yield 'the recovery is logged', wait(
-        lambda: server.has_logged('the %s makes progress again' % name)
+        lambda: has_logged(server, 'the %s makes progress again' % name)
     )
     yield 'the probes pass again after the process resumes', wait(
-        server.is_healthy
+        lambda: is_healthy(server)
     ) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
     yield 'the server stops cleanly', server.stop() == 0
 
 
 def replacement(how):
-    server = Server()
-    old, worker = server.pids(), claviger.raft_worker(server)
+    server = start()
+    old, worker = auxiliaries(server), claviger.raft_worker(server)
     if how == 'hanging':
         del old['verifier']  # its sandbox hides the trigger file
     for pid in old.values():
@@ -151,10 +152,10 @@ def replacement(how):
             server.points.arm(*HANG, pid)
     for name, pid in old.items():
         yield 'the %s is replaced' % name, wait(
-            lambda: server.pids()[name] not in (None, pid)
+            lambda: auxiliaries(server)[name] not in (None, pid)
         )
     yield 'the probes pass again, and the raft worker was not restarted', wait(
-        server.is_healthy
+        lambda: is_healthy(server)
     ) and claviger.raft_worker(server) == worker
 
 
@@ -162,47 +163,45 @@ def successors(action):
     systemd = socket.socket(
         socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
     )
-    systemd.bind(claviger._tmp + '/notify')
-    server = Server(
+    systemd.bind(claviger.path('notify'))
+    server = start(
         CLAVIGER_INJECT='auxiliary-attached=' + action,
         NOTIFY_SOCKET=systemd.getsockname(),
         WATCHDOG_USEC='2000000',
     )
     yield '/livez fails if the replacement processes stall too', wait(
         lambda: not has_pinged(systemd)
-        and 'makes no progress' in server.failure('/livez')
+        and 'makes no progress' in failure(server, '/livez')
     )
     has_pinged(systemd)
     # A ping is due within WATCHDOG_USEC.  The postmaster has run after that
     # time if it has accepted a connection.
     due_at = time.monotonic() + 2
     yield 'the systemd watchdog is not pinged while /livez fails', wait(
-        lambda: time.monotonic() > due_at and server.failure('/livez')
+        lambda: time.monotonic() > due_at and failure(server, '/livez')
     ) and not has_pinged(systemd)
     yield 'the probes pass and the watchdog is pinged once the processes resume', wait(
         lambda: os.killpg(server.process.pid, signal.SIGCONT)
         or has_pinged(systemd)
-        and server.is_healthy()
+        and is_healthy(server)
     )
 
 
 def pause(witness):
     """The witness is stopped after the pause.  When it is replaced, the others
     have been idle for the stall timeout."""
-    server = Server()
-    old = server.pids()
+    server = start()
+    old = auxiliaries(server)
     injection.suspend(server, STALL_TIMEOUT + 1)
     os.kill(old[witness], signal.SIGSTOP)
     yield 'the stopped process is replaced', wait(
-        lambda: server.pids()[witness] not in (None, old[witness])
+        lambda: auxiliaries(server)[witness] not in (None, old[witness])
     )
     stalled = set(
-        re.findall(
-            r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)
-        )
+        re.findall(r'the ([\w ]+?) makes no progress', server.log_since(0))
     )
     yield 'neither a suspension of the whole server nor idleness counts as a stall', {
-        **server.pids(),
+        **auxiliaries(server),
         witness: old[witness],
     } == old and stalled <= {
         witness
@@ -210,18 +209,18 @@ def pause(witness):
 
 
 def postmaster(_):
-    server = Server()
-    yield 'the probes pass at first', wait(server.is_healthy)
+    server = start()
+    yield 'the probes pass at first', wait(lambda: is_healthy(server))
     os.kill(server.process.pid, signal.SIGSTOP)
     yield 'clav_ctl status does not call the server ready', 'not serving: the postmaster' in reporters.status(
         server
     )
     yield 'gRPC health is NOT_SERVING on an open connection', wait(
-        lambda: server.grpc_health() == NOT_SERVING
+        lambda: grpc_health(server) == NOT_SERVING
     )
     os.kill(server.process.pid, signal.SIGCONT)
     yield 'the server is ready when the postmaster continues', wait(
-        server.is_healthy
+        lambda: is_healthy(server)
     ) and ', ready, ' in reporters.status(server)
 
 
@@ -230,7 +229,7 @@ def descriptors(_):
         with open('/proc/%d/stat' % pid) as stat:
             return stat.read().rsplit(')', 1)[1].split()[0] == 'S'
 
-    server = Server()
+    server = start()
     pid = server.process.pid
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (0, limits[1]))
@@ -269,7 +268,7 @@ def full_pipe(name):
 
 
 def main():
-    claviger.make_certificates(claviger._tmp)
+    claviger.make_certificates(claviger.TMP)
     TAP.equal(
         len(IS_ESSENTIAL),
         len(claviger.AUXILIARIES),

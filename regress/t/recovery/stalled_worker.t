@@ -11,10 +11,7 @@ import tempfile
 import threading
 
 import claviger
-from claviger import log_since, raft_worker
-from claviger.client.rpc import get, put
-from claviger.faults import injection
-from claviger.faults.injection import wait_for
+from claviger import raft_worker, wait_until
 
 TAP = claviger.Tap()
 PROGRESS = 'the raft worker makes no progress'
@@ -26,13 +23,13 @@ def livez(server):
 
 
 def has_logged(server, text):
-    return wait_for(lambda: text in log_since(server, 0), 120, 0.05)
+    return wait_until(lambda: text in server.log_since(0), 120, 0.05)
 
 
 def start(**options):
     server = claviger.Server(**options).start()
     client = claviger.Client(server)
-    put(client, b'k', b'v')
+    client.put(b'k', b'v')
     return server, client
 
 
@@ -50,7 +47,7 @@ def stopped(results):
     client.close()
     client = claviger.Client(server)
     results['the data survives the replacement of a suspended raft worker'] = (
-        get(client, b'k').kvs[0].value == b'v'
+        client.range(b'k').kvs[0].value == b'v'
     )
     results['/livez passes after a suspended raft worker is replaced'] = livez(
         server
@@ -63,7 +60,7 @@ def stopped(results):
 
 def hanging(results):
     """The disk hangs, and answers again."""
-    hangs = os.path.join(claviger._tmp, 'disk-hangs')
+    hangs = claviger.path('disk-hangs')
     server, client = start(
         args=['--worker-stall-timeout=1s'],
         env={
@@ -76,7 +73,7 @@ def hanging(results):
     worker = raft_worker(server)
     with open(hangs, 'w'):
         pass
-    error = claviger.error_of(lambda: put(client, b'k', b'new'))
+    error = claviger.error_of(lambda: client.put(b'k', b'new'))
     results['a write times out while the disk hangs'] = (
         error is not None and error[1] == 'etcdserver: request timed out'
     )
@@ -88,7 +85,7 @@ def hanging(results):
         status == 503 and PROGRESS in text
     )
     results['serializable reads succeed while the disk hangs'] = (
-        get(client, b'k', serializable=True).kvs[0].value == b'v'
+        client.range(b'k', serializable=True).kvs[0].value == b'v'
     )
     os.unlink(hangs)
     results['the log reports when the disk responds again'] = has_logged(
@@ -103,7 +100,7 @@ def hanging(results):
     )
     results[
         'a write that timed out is applied when the disk responds again'
-    ] = (get(client, b'k').kvs[0].value == b'new')
+    ] = (client.range(b'k').kvs[0].value == b'new')
     client.close()
     results['the server shuts down cleanly after its disk has hung'] = (
         server.stop() == 0
@@ -112,15 +109,15 @@ def hanging(results):
 
 def hanging_spool(results):
     """The consensus thread of a sole member hangs in a write for the archive."""
-    hangs = os.path.join(claviger._tmp, 'spool-hangs')
+    hangs = claviger.path('spool-hangs')
     server, client = start(
-        args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger._tmp)],
+        args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger.TMP)],
         env={'CLAVIGER_INJECT': 'spool-before-write?%s=hold' % hangs},
     )
     worker = os.pidfd_open(raft_worker(server))
     with open(hangs, 'w'):
         pass
-    claviger.error_of(lambda: put(client, b'k', b'new'))
+    claviger.error_of(lambda: client.put(b'k', b'new'))
     results[
         'a hanging write to the archive spool is reported in the log'
     ] = has_logged(server, 'the disk is not responding')
@@ -139,9 +136,9 @@ def stopped_at_the_end(results):
     worker = raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     # the postmaster sees a process as stopped when all its threads are
-    wait_for(
+    wait_until(
         lambda: all(
-            injection.is_stopped(int(thread))
+            claviger.is_stopped(int(thread))
             for thread in os.listdir('/proc/%d/task' % worker)
         )
     )

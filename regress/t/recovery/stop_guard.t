@@ -8,10 +8,8 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
-from claviger import wait_until
-from claviger.faults import injection
+from claviger import Cluster, wait_until
 from claviger.server import catchup, reporters
-from claviger.server.cluster import Cluster
 from claviger.storage import logfiles, volumes
 from claviger.storage.encryption import key_file, master_key, rotate, write
 
@@ -32,11 +30,11 @@ RARELY, UNVERIFIED = (
     'the table files were not verified',
 )
 STEP = 'persist-verify-step'
-POINTS = injection.Points([(STEP, 'hold')])
+POINTS = claviger.Points([(STEP, 'hold')])
 
 
 def ctl(member, command, *options):
-    return catchup.tool('clav_ctl', command, '-D', member.data, *options)
+    return claviger.tool('clav_ctl', command, '-D', member.data, *options)
 
 
 def await_state(member, text, is_shown=True):
@@ -110,7 +108,7 @@ def test_damage():
         'a damaged member gives a snapshot, and stops with --force',
     )
     member.wait_exit()
-    restored = catchup.tool(
+    restored = claviger.tool(
         'clav_restore',
         member.dir + '/saved',
         '--replace',
@@ -159,8 +157,7 @@ def test_unnoticed_damage():
             missed += [output] * (
                 status != 1
                 or 'use --force' not in output
-                or 'file "%s" is damaged' % run
-                not in claviger.log_since(member, 0)
+                or 'file "%s" is damaged' % run not in member.log_since(0)
             )
         TAP.ok(
             len(runs) > 2 and not missed,
@@ -253,8 +250,7 @@ def test_missing_key():
     TAP.ok(
         status == 0
         and re.search(
-            'stopping although %s.*%s' % (NO_KEY, PUT_BACK),
-            claviger.log_since(member, 0),
+            'stopping although %s.*%s' % (NO_KEY, PUT_BACK), member.log_since(0)
         ),
         'a forced stop without the key logs the advice',
     )

@@ -10,11 +10,9 @@ import re
 import shutil
 
 import claviger
-from claviger import wait_until
-from claviger.faults import injection
+from claviger import ROOT_PASSWORD, Cluster, wait_until
 from claviger.harness import privileges
 from claviger.server import catchup, reporters
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 from claviger.storage import logfiles, tablefiles, volumes
 from claviger.storage.encryption import fill, key_file, marked, master_key
 from claviger.storage.tablefiles import SMALL_TABLES
@@ -33,7 +31,7 @@ STEPS = (
     'tables-before-sweep',
     'tables-file-removed',
 )
-POINTS = injection.Points(
+POINTS = claviger.Points(
     [
         ('persist-read-row', 'hold'),
         ('tables-write-small', 'error:5'),

@@ -5,7 +5,7 @@ import os
 import subprocess
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 from claviger.storage import archives, volumes
 from claviger.storage.encryption import key_file, master_key
 
@@ -49,7 +49,7 @@ snapshot = archives.save(one)
 one.wipe()
 subprocess.run(
     [
-        claviger.BINDIR + '/clav_restore',
+        claviger.program('clav_restore'),
         snapshot,
         '-D',
         one.data,

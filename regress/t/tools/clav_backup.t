@@ -8,7 +8,8 @@ import subprocess
 import time
 import urllib.request
 
-from claviger import BINDIR, CHEAP_LOGINS, Server, Tap, etcdctl_environment
+import claviger
+from claviger import CHEAP_LOGINS, Server, Tap, etcdctl_environment
 from claviger.server import promcheck
 
 tap = Tap()
@@ -20,7 +21,7 @@ store = pathlib.Path(server.dir, 'my snapshots')
 def backup(*options, **variables):
     login = {'ETCDCTL_USER': 'backup', 'ETCDCTL_PASSWORD': 'sesame'}
     return subprocess.run(
-        [os.path.join(BINDIR, 'clav_backup'), '--reserve=0', *options, store],
+        [claviger.program('clav_backup'), '--reserve=0', *options, store],
         text=True,
         env=environment | login | variables,
         stdout=subprocess.PIPE,
@@ -346,7 +347,7 @@ subprocess.run(
         'bash',
         '-c',
         'export LINK=$2.$$; ln -s "$1" "$LINK"; exec "$0" --reserve=0 --metrics-file "$2" "$3"',
-        os.path.join(BINDIR, 'clav_backup'),
+        claviger.program('clav_backup'),
         pipe,
         metrics,
         store,

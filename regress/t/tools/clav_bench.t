@@ -14,7 +14,7 @@ import tempfile
 import claviger
 
 TAP = claviger.Tap()
-BENCH = os.path.join(claviger.BINDIR, 'clav_bench')
+BENCH = claviger.program('clav_bench')
 SECONDS = 0.4 * claviger.SLOW
 PATIENCE = [
     '--command-timeout=%gs' % (60 * claviger.SLOW),
@@ -290,7 +290,7 @@ secure = claviger.Server(
         certificates.name + '/server.key',
     ]
     + claviger.CHEAP_LOGINS,
-    tls=True,
+    scheme='https',
 ).start()
 set_up(secure.url, ca)
 all_operations('TLS', secure.url, ca)
@@ -365,7 +365,7 @@ for wrong in (
     )
 
 if os.environ.get('CLAVIGER_LONG'):
-    program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
+    program = os.path.join(claviger.TOP, 'regress', 'bench', 'benchmark')
     page = os.path.join(certificates.name, 'speed.md')
     with open(program) as file:
         all_sections = file.read().count('\n@section(')

@@ -18,11 +18,10 @@ import time
 import zlib
 
 import claviger
-from claviger.client import console, rpc
-from claviger.client.rpc import call
+from claviger import Cluster
+from claviger.client import console
 from claviger.faults import injection
 from claviger.harness import privileges
-from claviger.server.cluster import Cluster
 from claviger.storage import tablefiles
 from claviger.storage.logfiles import (
     ARGS,
@@ -39,7 +38,7 @@ from claviger.storage.logfiles import (
 VALID, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
 PAGE = 4096
 TAP = claviger.Tap()
-SERVER = console.Server(args=ARGS)
+SERVER = claviger.Server([*claviger.CHEAP_LOGINS, *ARGS], console=True)
 DATA = SERVER.data
 TEMP = SERVER.dir + '/temp'
 RANDOM = random.Random(int(os.environ.get('SEED', 1)))
@@ -87,7 +86,9 @@ def stamps(with_bytes=False):
 
 
 def as_root():
-    return claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
+    return claviger.Client(
+        SERVER, token=claviger.token_of(SERVER, 'root', 'root')
+    )
 
 
 def make_states():
@@ -97,30 +98,28 @@ def make_states():
     injection.set_up_auth(SERVER.start())
     root = as_root()
     for _ in range(11):
-        rpc.put(root, b'large', b'v' * 200000)
-    call(root, 'Lease/LeaseGrant', ID=7, TTL=100000)
-    call(root, 'KV/Put', key=b'leased', value=b'v', lease=7)
-    call(
-        root,
+        root.put(b'large', b'v' * 200000)
+    root.call('Lease/LeaseGrant', ID=7, TTL=100000)
+    root.put(b'leased', b'v', lease=7)
+    root.call(
         'KV/Compact',
-        revision=rpc.put(root, b'a', b'1') - 1,
+        revision=root.put(b'a', b'1').header.revision - 1,
         physical=True,
     )
     # otherwise the next start might finish the vacuum, and take a checkpoint at
     # an unknown revision
-    call(root, 'Maintenance/Defragment')
+    root.call('Maintenance/Defragment')
     root.close()
     SERVER.stop()
     copy(DATA, DATA + '.stopped')
     SERVER.start()
     root = as_root()
-    call(
-        root,
+    root.call(
         'KV/Txn',
         success=[dict(request_put=dict(key=key)) for key in (b'a', b'b', b'c')],
     )
-    call(root, 'KV/DeleteRange', key=b'b', range_end=b'd')
-    rpc.token_of(SERVER, 'alice', 'alice')
+    root.delete(b'b', range_end=b'd')
+    claviger.token_of(SERVER, 'alice', 'alice')
     sql = console.Client(SERVER, 'root', 'root')
     sql.ask(
         "REVOKE TOKEN '%s'"
@@ -128,7 +127,7 @@ def make_states():
             0
         ]
     )
-    rpc.put(root, b'b', b'last')
+    root.put(b'b', b'last')
     root.close()
     SERVER.kill9()
     copy(DATA, DATA + '.killed')
@@ -138,7 +137,7 @@ def disagreement(result):
     """Start a server.  Returns how it contradicts the result of clav_check, or
     None."""
     position = os.path.getsize(SERVER.log)
-    log = lambda: claviger.log_since(SERVER, position)
+    log = lambda: SERVER.log_since(position)
     SERVER.launch()
     try:
         claviger.wait_until(
@@ -153,8 +152,8 @@ def disagreement(result):
         if result.returncode != VALID:
             return None
         root = as_root()
-        keys, whole = call(root, 'Maintenance/HashKV'), call(
-            root, 'Maintenance/Hash'
+        keys, whole = root.call('Maintenance/HashKV'), root.call(
+            'Maintenance/Hash'
         )
         root.close()
         wanted = 'with log: .* revision %d, .* hashkv %d, hash %d\n' % (
@@ -462,7 +461,7 @@ def traced(*options):
             '-o',
             trace,
             *options,
-            claviger.BINDIR + '/clav_check',
+            claviger.program('clav_check'),
             '-D',
             DATA,
             '-T',
@@ -534,7 +533,7 @@ def check_spool():
         '--archive-timeout=1h',
     ]
     client = claviger.Client(SERVER.start())
-    rpc.put(client, b'a', b'1')
+    client.put(b'a', b'1')
     client.close()
     SERVER.kill9()
     SERVER.args = plain
@@ -701,16 +700,15 @@ def check_random_kills(rounds):
             'clav_logdump succeeds while clients are writing',
             dump,
         )
-        call(root, 'KV/DeleteRange', key=b'w/1', range_end=b'w/3')
-        call(
-            root,
+        root.delete(b'w/1', range_end=b'w/3')
+        root.call(
             'KV/Compact',
-            revision=rpc.put(root, b'a', b''),
+            revision=root.put(b'a', b'').header.revision,
             physical=i % 2 == 0,
         )
         if i % 3 == 0:
             claviger.error_of(
-                lambda: call(root, 'Maintenance/Defragment', timeout=0.02)
+                lambda: root.call('Maintenance/Defragment', timeout=0.02)
             )
         time.sleep(RANDOM.random() / 10)
         SERVER.kill9()

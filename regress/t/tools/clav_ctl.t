@@ -25,7 +25,7 @@ ENVIRONMENT = {
 
 def ctl(*arguments, cwd=None, **environment):
     return claviger.run(
-        os.path.abspath(os.path.join(claviger.BINDIR, 'clav_ctl')),
+        os.path.abspath(claviger.program('clav_ctl')),
         *arguments,
         cwd=cwd,
         env={**ENVIRONMENT, **environment},

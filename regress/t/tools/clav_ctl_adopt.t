@@ -255,7 +255,7 @@ def test_switch():
         'cert etcd etcd $(by top) -addext subjectAltName=IP:127.0.0.2; echo root:secret >root.login'
     )
     url = 'https://127.0.0.2:%d' % claviger.free_port()
-    old = etcd.EtcdServer(
+    old = etcd.Etcd(
         [
             '--listen-client-urls',
             url,

@@ -7,8 +7,7 @@ import pathlib
 import signal
 import subprocess
 
-from claviger import Server, Tap
-from claviger.server.catchup import tool
+from claviger import Server, Tap, tool
 
 tap = Tap()
 SERVICE_USER = 54321

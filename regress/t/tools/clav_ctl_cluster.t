@@ -14,7 +14,6 @@ import types
 import claviger
 from claviger import wait_until
 from claviger.auth.keytrace import has_key
-from claviger.client.rpc import call
 from claviger.deployment import document
 from claviger.harness import privileges
 
@@ -506,9 +505,7 @@ def change_ca_under_load():
 
     def write(i):
         while not stop.wait(0.002):
-            errors.append(
-                claviger.error_of(lambda: call(clients[i], 'KV/Put', key=b'k'))
-            )
+            errors.append(claviger.error_of(lambda: clients[i].put(b'k')))
             nwrites[i] += 1
 
     def let_write():

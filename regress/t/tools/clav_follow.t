@@ -11,8 +11,7 @@ import threading
 import grpc
 
 import claviger
-from claviger import wait_until
-from claviger.client.watch import E, P, Stream
+from claviger import Stream, protos, wait_until
 from claviger.server import etcd
 
 TAP = claviger.Tap()
@@ -31,7 +30,7 @@ TRIAL, SWITCH = RESTORE.format('trial', '--trial'), RESTORE.format('data', '')
 RUN = 'clav_follow run $FROM $TO --etcd-config etcd.flags'
 BACK = 'etcdctl snapshot save back.db; clav_dump --for-etcd back.db'
 
-new = claviger.Server(tls=True)
+new = claviger.Server(scheme='https')
 BINDIR = os.path.abspath(claviger.BINDIR)
 os.chdir(new.dir)
 CA = claviger.make_certificates(new.dir, 'root')
@@ -44,8 +43,8 @@ TLS = [
     CA,
     '--client-cert-auth',
 ]
-old = etcd.EtcdServer(
-    TLS + ['--heartbeat-interval=10', '--election-timeout=100'], tls=True
+old = etcd.Etcd(
+    TLS + ['--heartbeat-interval=10', '--election-timeout=100'], scheme='https'
 )
 with open('etcd.flags', 'w') as flags:
     flags.write(' '.join(['--listen-client-urls', old.url] + TLS))
@@ -119,35 +118,22 @@ class Background(subprocess.Popen):
         self.wait()
 
 
-class Root(claviger.Client):
-    """Known by the certificate; root('KV/Put', key=...) is a call."""
+def as_root(server):
+    """A client that is known by root's certificate."""
+    return claviger.Client(server, CA, 'root.crt', 'root.key')
 
-    def __init__(self, server):
-        super().__init__(server, CA, 'root.crt', 'root.key')
 
-    def __call__(self, method, **fields):
-        service, stem = method.split('/')
-        stem = next(
-            s
-            for s in (stem, service + stem, stem + 'ion')
-            if hasattr(E, s + 'Request')
-        )
-        return self.call(
-            'etcdserverpb.' + method,
-            getattr(E, stem + 'Request')(**fields),
-            getattr(E, stem + 'Response'),
-        )
+def revision_at(root):
+    return root.range(b'x', serializable=True).header.revision
 
-    def revision(self):
-        return self('KV/Range', key=b'x', serializable=True).header.revision
 
-    def events(self, first):
-        last, events, stream = self.revision(), [], Stream(self)
-        stream.create(start_revision=first, **ALL)
-        while not events or events[-1].kv.mod_revision < last:
-            events += stream.get().events
-        stream.close()
-        return events
+def events_at(root, first):
+    last, events, stream = revision_at(root), [], Stream(root)
+    stream.create(start_revision=first, **ALL)
+    while not events or events[-1].kv.mod_revision < last:
+        events += stream.get().events
+    stream.close()
+    return events
 
 
 class Writer:
@@ -155,7 +141,7 @@ class Writer:
 
     def __enter__(self):
         self.is_over = threading.Event()
-        self.root = Root(old)
+        self.root = as_root(old)
         self.writing = concurrent.futures.ThreadPoolExecutor().submit(
             self.write
         )
@@ -185,7 +171,7 @@ class Writer:
         send it again."""
         while True:
             try:
-                return self.root(method, **fields)
+                return self.root.call(method, **fields)
             except grpc.RpcError as error:
                 if 'revision of auth store is old' not in error.details():
                     raise
@@ -209,19 +195,19 @@ def make_server(commands, directory):
     )
     new.data = os.path.abspath(directory)
     new.command = lambda: in_foreground(start)
-    return Root(new.start())
+    return as_root(new.start())
 
 
 def catches_up(follower, name):
-    revision = Root(old)('KV/Put', key=b'/mark').header.revision
-    copy = Root(new)
+    revision = as_root(old).call('KV/Put', key=b'/mark').header.revision
+    copy = as_root(new)
     wait_until(
-        lambda: copy.revision() >= revision or follower.poll() is not None,
+        lambda: revision_at(copy) >= revision or follower.poll() is not None,
         60,
         0.05,
     )
     TAP.ok(
-        follower.poll() is None and copy.revision() >= revision,
+        follower.poll() is None and revision_at(copy) >= revision,
         name,
         follower.text(),
     )
@@ -235,19 +221,19 @@ def fill(root):
         with open(name, 'w') as file:
             file.write(text)
     for user, role in ('root', 'root'), ('alice', 'app'):
-        root('Auth/UserAdd', name=user, password='se:cret')
-        root('Auth/RoleAdd', name=role)
-        root('Auth/UserGrantRole', user=user, role=role)
-    root(
+        root.call('Auth/UserAdd', name=user, password='se:cret')
+        root.call('Auth/RoleAdd', name=role)
+        root.call('Auth/UserGrantRole', user=user, role=role)
+    root.call(
         'Auth/RoleGrantPermission',
         name='app',
-        perm=P['authpb'].Permission(key=b'/app/', range_end=b'/app0'),
+        perm=protos['authpb'].Permission(key=b'/app/', range_end=b'/app0'),
     )
-    root('Auth/AuthEnable')
-    root('Lease/LeaseGrant', ID=LONG_LEASE, TTL=3000)
-    root('KV/Put', key=b'/long', lease=LONG_LEASE)
+    root.call('Auth/AuthEnable')
+    root.call('Lease/LeaseGrant', ID=LONG_LEASE, TTL=3000)
+    root.call('KV/Put', key=b'/long', lease=LONG_LEASE)
     for i in range(4):
-        root(
+        root.call(
             'KV/Txn',
             success=[
                 dict(request_put=dict(key=b'/many/%d/%d' % (i, j)))
@@ -257,12 +243,12 @@ def fill(root):
 
 
 def test_trial():
-    root = Root(old)
+    root = as_root(old)
     with Writer():
         copy = make_server(TRIAL, 'trial')
         follower = Background(RUN)
-        root('KV/DeleteRange', key=b'/many/0', range_end=b'/many/2')
-        root('KV/Put', key=b'/large', value=b'x' * 1000000)
+        root.call('KV/DeleteRange', key=b'/many/0', range_end=b'/many/2')
+        root.call('KV/Put', key=b'/large', value=b'x' * 1000000)
         catches_up(
             follower, 'the trial copy catches up while a client writes to etcd'
         )
@@ -273,7 +259,9 @@ def test_trial():
             'the key comparison succeeds while a client writes to etcd',
         )
         for server in root, copy:
-            server('Auth/UserChangePassword', name='root', password='se:cret')
+            server.call(
+                'Auth/UserChangePassword', name='root', password='se:cret'
+            )
         catches_up(
             follower,
             'clav_follow catches up after a password change invalidates its tokens',
@@ -313,16 +301,16 @@ def test_trial():
 
 
 def test_switch_over(root):
-    seen = root.revision()
+    seen = revision_at(root)
     with Writer():
         keeper = Background(KEEP)
         keeper.says(
             'renewing the leases of "%s"' % old.url,
             'leases are renewed while the new server is down',
         )
-        root('Auth/UserChangePassword', name='alice', password='late')
-        root('Lease/LeaseGrant', ID=SHORT_LEASE, TTL=60)
-        root('KV/Put', key=b'/short', lease=SHORT_LEASE)
+        root.call('Auth/UserChangePassword', name='alice', password='late')
+        root.call('Lease/LeaseGrant', ID=SHORT_LEASE, TTL=60)
+        root.call('KV/Put', key=b'/short', lease=SHORT_LEASE)
     real = make_server(SWITCH, 'data')
     expect(
         CHECK,
@@ -331,15 +319,15 @@ def test_switch_over(root):
         'clav_follow check finds identical data after a move by snapshot',
     )
     TAP.ok(
-        real.events(seen + 1) == root.events(seen + 1),
+        events_at(real, seen + 1) == events_at(root, seen + 1),
         'a watch sees the same events on the new server as on etcd',
     )
     alice = real.with_token(
-        real('Auth/Authenticate', name='alice', password='late').token
+        real.call('Auth/Authenticate', name='alice', password='late').token
     )
     TAP.equal(
         [
-            claviger.error_of(lambda: alice('KV/Range', key=key)) is None
+            claviger.error_of(lambda: alice.call('KV/Range', key=key)) is None
             for key in (b'/app/1', b'/long')
         ],
         [True, False],
@@ -360,7 +348,7 @@ def test_switch_over(root):
 
     keeper.end()
     leases = lambda: [
-        server('Lease/LeaseTimeToLive', ID=SHORT_LEASE, keys=True)
+        server.call('Lease/LeaseTimeToLive', ID=SHORT_LEASE, keys=True)
         for server in (root, real)
     ]
     TAP.equal(
@@ -380,21 +368,21 @@ def test_switch_over(root):
 
 
 def test_late_changes(root, real):
-    root('Lease/LeaseGrant', ID=9, TTL=600)
+    root.call('Lease/LeaseGrant', ID=9, TTL=600)
     expect(
         CHECK,
         1,
         'lease "0+9": only at --from',
         'clav_follow check finds a lease that exists only in etcd',
     )
-    real('Lease/LeaseGrant', ID=9, TTL=601)
+    real.call('Lease/LeaseGrant', ID=9, TTL=601)
     expect(
         CHECK,
         1,
         'lease "0+9": differs',
         'clav_follow check finds a lease with a different TTL',
     )
-    root('Auth/UserChangePassword', name='alice', password='later')
+    root.call('Auth/UserChangePassword', name='alice', password='later')
     expect(
         CHECK,
         1,
@@ -402,15 +390,15 @@ def test_late_changes(root, real):
         'clav_follow check finds a password that was changed after the snapshot',
     )
     for server, value in (root, b'a'), (real, b'b'):
-        server('KV/Put', key=b'/mark', value=value)
-        server('KV/Put', key=b'/mark')
+        server.call('KV/Put', key=b'/mark', value=value)
+        server.call('KV/Put', key=b'/mark')
     expect(
         CHECK,
         1,
         'history of key "/mark"',
         'clav_follow check finds a key with a different history',
     )
-    real('KV/Put', key=b'/after')
+    real.call('KV/Put', key=b'/after')
     expect(
         CHECK,
         1,
@@ -420,7 +408,7 @@ def test_late_changes(root, real):
 
 
 def test_way_back(real):
-    old.kill9()
+    old.wipe()
     expect(
         BACK,
         0,
@@ -440,15 +428,15 @@ def test_way_back(real):
     expect(
         CHECK_KEYS,
         0,
-        'at revision %d' % real.revision(),
+        'at revision %d' % revision_at(real),
         'etcd has the same keys after the move back',
     )
 
 
-fill(Root(old.start()))
+fill(as_root(old.start()))
 test_trial()
-lease_keeper = test_switch_over(Root(old))
-test_late_changes(Root(old), Root(new))
-test_way_back(Root(new))
+lease_keeper = test_switch_over(as_root(old))
+test_late_changes(as_root(old), as_root(new))
+test_way_back(as_root(new))
 lease_keeper.end()
 TAP.done()

@@ -6,10 +6,8 @@ import re
 import signal
 
 import claviger
-from claviger.client import rpc
-from claviger.client.rpc import call
+from claviger import Cluster
 from claviger.faults import injection
-from claviger.server.cluster import Cluster
 from claviger.storage.logfiles import (
     ARGS,
     add_segment,
@@ -33,12 +31,13 @@ def dump(*args, **more):
 def fill(server):
     """Returns alice's token."""
     injection.set_up_auth(server)
-    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
-    alice = root.with_token(rpc.token_of(server, 'alice', 'alice'))
-    call(alice, 'Lease/LeaseGrant', ID=0xABC, TTL=3000)
-    call(alice, 'KV/Put', key=b'a/1', value=b'secret', lease=0xABC)
-    call(
-        root,
+    root = claviger.Client(
+        server, token=claviger.token_of(server, 'root', 'root')
+    )
+    alice = root.with_token(claviger.token_of(server, 'alice', 'alice'))
+    alice.call('Lease/LeaseGrant', ID=0xABC, TTL=3000)
+    alice.put(b'a/1', b'secret', lease=0xABC)
+    root.call(
         'KV/Txn',
         compare=[dict(key=b'c', target=3, result=3, value=b'secret')],
         success=[dict(request_range=dict(key=b'r', limit=2))],
@@ -50,12 +49,12 @@ def fill(server):
             )
         ],
     )
-    call(root, 'KV/DeleteRange', key=b'A', range_end=b'b')
+    root.delete(b'A', range_end=b'b')
     for key in (HOSTILE.encode(), b'h\xff\0'):
-        call(root, 'KV/Put', key=key, value=key)
-    rpc.auth(root, 'UserChangePassword', name='alice', password='other')
+        root.put(key, key)
+    root.call('Auth/UserChangePassword', name='alice', password='other')
     for i in range(12):
-        call(root, 'KV/Put', key=b'z', value=b'v' * 200000)
+        root.put(b'z', b'v' * 200000)
     root.close()
     return alice.token
 
@@ -180,7 +179,7 @@ def dump_across(change, data):
         data,
         env={'CLAVIGER_INJECT': 'logdump-segment-read@1=stop'},
     )
-    claviger.wait_until(lambda: injection.is_stopped(process.pid))
+    claviger.wait_until(lambda: claviger.is_stopped(process.pid))
     change()
     process.send_signal(signal.SIGCONT)
     return finish(process)

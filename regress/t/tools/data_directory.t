@@ -7,8 +7,6 @@ import stat
 import claviger
 from claviger import start_error as refusal
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 USER, GROUP = 54321, 54322  # of nobody on this machine
 
@@ -19,9 +17,7 @@ def mode(*path):
 
 def put(server, key):
     client = claviger.Client(server)
-    revision = client.call(
-        'etcdserverpb.KV/Put', E.PutRequest(key=key, value=b'v'), E.PutResponse
-    ).header.revision
+    revision = client.put(key, b'v').header.revision
     client.close()
     return revision
 

@@ -9,9 +9,9 @@ import os
 import re
 
 import claviger
+from claviger import Cluster
 from claviger.deployment import document
 from claviger.harness import privileges
-from claviger.server.cluster import Cluster
 from claviger.storage import archives
 
 TAP = claviger.Tap()

@@ -9,7 +9,7 @@ import subprocess
 import claviger
 
 TAP = claviger.Tap()
-PROGRAM = os.path.join(claviger.BINDIR, 'claviger')
+PROGRAM = claviger.program('claviger')
 
 # (whose, flags, environment, settings file); {c}, {c2}, {p}, {m} are free ports
 STARTS = [
@@ -222,7 +222,7 @@ def try_start(pki, whose, flags, environment, file):
 
 
 def main():
-    pki = os.path.join(claviger._tmp, 'pki')
+    pki = claviger.path('pki')
     os.mkdir(pki)
     claviger.make_certificates(pki, 'root')
     for start in STARTS:

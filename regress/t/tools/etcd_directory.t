@@ -8,11 +8,13 @@ import signal
 import subprocess
 
 import claviger
+from claviger import Cluster, tool
+from claviger.deployment import migration
 from claviger.deployment.migration import (
     ALL,
     SAMPLE_USERS,
-    Session,
     compare,
+    connect,
     etcd_restore,
     files_of,
     login,
@@ -25,8 +27,8 @@ from claviger.deployment.migration import (
     view_of_copy,
 )
 from claviger.harness import privileges
-from claviger.server.catchup import FLAGS, are_equal, tool
-from claviger.server.cluster import Cluster, EtcdMember
+from claviger.server.catchup import FLAGS, are_equal
+from claviger.server.etcd import Etcd
 
 TAP = claviger.Tap()
 SMALL = claviger.CHEAP_LOGINS + ['--raft-log-segment-bytes=1048576']
@@ -97,7 +99,7 @@ def test_default_directory():
     }
     os.rename(restored(), server.data)
     command = server.command()
-    server.command = lambda: [os.path.abspath(command[0])] + command[3:]
+    server.command = lambda: [os.path.abspath(command[0])] + command[2:]
     TAP.ok(
         login(server.start(), 'root', 'root-pw'),
         "without --data-dir the server finds etcd's default directory",
@@ -159,11 +161,13 @@ def test_stopped_etcd():
         'claviger --check reports the directory of a killed etcd',
     )
     root = login(old.start(), 'root', 'root-pw')
-    header = root('KV/Put', key=b'in etcd').header
+    header = root.call('KV/Put', key=b'in etcd').header
     # etcd 3.4 does not save its index for these
-    root('Lease/LeaseGrant', ID=77, TTL=5000)
-    root('Auth/RoleAdd', name='late')
-    assert not login(old, 'alice', 'alice-pw').may('KV/Put', key=b'denied')
+    root.call('Lease/LeaseGrant', ID=77, TTL=5000)
+    root.call('Auth/RoleAdd', name='late')
+    assert not migration.may(
+        login(old, 'alice', 'alice-pw'), 'KV/Put', key=b'denied'
+    )
     want = view_of_copy(old, SAMPLE_USERS)
     stop_etcd(old)
     TAP.equal(
@@ -187,15 +191,15 @@ def test_stopped_etcd():
         "after the import of a stopped etcd's directory",
     )
     root = login(server, 'root', 'root-pw')
-    now = root('KV/Put', key=b'in claviger').header
+    now = root.call('KV/Put', key=b'in claviger').header
     TAP.equal(
         (now.cluster_id, now.member_id),
         (header.cluster_id, header.member_id),
         "the server keeps etcd's cluster ID and member ID",
     )
 
-    root('Auth/UserChangePassword', name='bob', password='new')
-    root('Auth/UserAdd', name='long', password='x' * 73)
+    root.call('Auth/UserChangePassword', name='bob', password='new')
+    root.call('Auth/UserAdd', name='long', password='x' * 73)
     back = new_etcd()
     etcd_restore(save(server, 'root:root-pw'), back.data)
     TAP.ok(
@@ -223,11 +227,11 @@ def test_stopped_etcd():
     )
 
     os.remove(old.data + '/proxy')
-    login(old.start(), 'root', 'root-pw')('KV/Put', key=b'again in etcd')
+    login(old.start(), 'root', 'root-pw').call('KV/Put', key=b'again in etcd')
     stop_etcd(old)
     keys = lambda: [
         kv.key
-        for kv in login(server, 'root', 'root-pw')('KV/Range', **ALL).kvs
+        for kv in login(server, 'root', 'root-pw').call('KV/Range', **ALL).kvs
         if b'in ' in kv.key
     ]
     TAP.like(
@@ -281,16 +285,16 @@ def test_unapplied_entries():
         ('root', 'Auth/UserDelete', dict(name='bob')),
         ('root', 'Auth/AuthDisable', {}),
     ):
-        login(old.start(), 'root', 'root-pw')('KV/Put', key=b'k')
+        login(old.start(), 'root', 'root-pw').call('KV/Put', key=b'k')
         stop_etcd(old)
         copy = new_path()
         os.makedirs(copy + '/member/snap')
         shutil.copy(old.data + '/member/snap/db', copy + '/member/snap')
         session = login(old.start(), user, user + '-pw')
-        session(rpc, **fields)
+        session.call(rpc, **fields)
         if 'Lease' in rpc:  # together these agree with each database
-            session('Lease/LeaseGrant', ID=79, TTL=5000)
-            session('Lease/LeaseRevoke', ID=79)
+            session.call('Lease/LeaseGrant', ID=79, TTL=5000)
+            session.call('Lease/LeaseRevoke', ID=79)
         stop_etcd(old)
         os.symlink(old.data + '/member/wal', copy + '/member/wal')
         os.utime(copy + '/member/snap/db')
@@ -308,9 +312,9 @@ def test_unapplied_entries():
     # Entries behind the database's index that agree with it.  etcd 3.5 would
     # advance the index.
     earlier = shutil.copy(old.data + '/member/snap/db', new_path())
-    session = Session(old.start())
-    session('Lease/LeaseGrant', ID=80, TTL=5000)
-    session('Lease/LeaseRevoke', ID=80)
+    session = connect(old.start())
+    session.call('Lease/LeaseGrant', ID=80, TTL=5000)
+    session.call('Lease/LeaseRevoke', ID=80)
     stop_etcd(old)
     shutil.copy(earlier, old.data + '/member/snap/db')
     open(old.data + '/member/wal/1.tmp', 'w').close()
@@ -319,7 +323,7 @@ def test_unapplied_entries():
         'did not stop cleanly',
         'a leftover temporary WAL file is treated as a sign of a crash',
     )
-    Session(old.start())('KV/Put', key=b'k')
+    connect(old.start()).call('KV/Put', key=b'k')
     stop_etcd(old)
     TAP.equal(
         check(old.data)[0],
@@ -611,9 +615,7 @@ def test_cluster():
 
 def test_member_of_etcd():
     cluster = Cluster(
-        2,
-        ['--heartbeat-interval=20', '--election-timeout=200'],
-        kind=EtcdMember,
+        2, ['--heartbeat-interval=20', '--election-timeout=200'], kind=Etcd
     ).start()
     cluster[0].put('k', 'v')
     cluster.wait_applied()
@@ -626,8 +628,8 @@ def test_member_of_etcd():
     server = server_on(cluster[0].data, '--force-new-cluster').start()
     TAP.equal(
         (
-            Session(server)('KV/Range', key=b'k').count,
-            len(Session(server)('Cluster/MemberList').members),
+            connect(server).call('KV/Range', key=b'k').count,
+            len(connect(server).call('Cluster/MemberList').members),
         ),
         (1, 1),
         '--force-new-cluster imports one etcd member as a single-member cluster',

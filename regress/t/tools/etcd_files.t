@@ -9,9 +9,10 @@ import subprocess
 import tarfile
 
 import claviger
+from claviger import tool
 from claviger.deployment.migration import (
     SAMPLES,
-    Session,
+    connect,
     history,
     move_in,
     new_path,
@@ -19,7 +20,6 @@ from claviger.deployment.migration import (
     sample,
 )
 from claviger.harness import privileges
-from claviger.server.catchup import tool
 
 TAP = claviger.Tap()
 GOOD = sample('3.7-full')
@@ -91,7 +91,7 @@ def snapshot(root=None, **buckets):
 def dump(path, *options):
     """(the records, the messages)"""
     done = subprocess.run(
-        [os.path.join(claviger.BINDIR, 'clav_dump'), path, *options],
+        [claviger.program('clav_dump'), path, *options],
         capture_output=True,
         check=True,
     )
@@ -293,7 +293,7 @@ def test_odd_keys():
         )
     )
     TAP.equal(
-        {n: kvs[0].lease for n, kvs in history(Session(server))[0].items()},
+        {n: kvs[0].lease for n, kvs in history(connect(server))[0].items()},
         {3: 9, 4: 0},
         'the import finishes a pending compaction and detaches a key from a missing lease',
     )
@@ -321,7 +321,7 @@ def test_full_disk():
     ):
         return
     command = [
-        os.path.abspath(claviger.BINDIR + '/clav_restore'),
+        os.path.abspath(claviger.program('clav_restore')),
         '-D',
         'new',
         new_path(GOOD),

@@ -7,16 +7,16 @@ import shutil
 import subprocess
 
 import claviger
+from claviger import Cluster, tool
 from claviger.deployment.migration import (
-    Session,
+    connect,
     etcd_restore,
     files_of,
     new_path,
     sample,
 )
 from claviger.server import etcd
-from claviger.server.catchup import FLAGS, tool
-from claviger.server.cluster import Cluster
+from claviger.server.catchup import FLAGS
 
 TAP = claviger.Tap()
 SMALL = ['--raft-log-segment-bytes=1048576']
@@ -75,7 +75,7 @@ def etcd_directory():
 
 def test_first_start():
     server = server_on(new_path()).start()
-    Session(server)('KV/Put', key=b'k')
+    connect(server).call('KV/Put', key=b'k')
     server.kill9()
     TAP.ok(
         not etcd_starts(server.data),
@@ -88,7 +88,7 @@ def test_first_start():
     )
     subprocess.run(['rm', '-rf', server.data + '/member'], check=True)
     TAP.equal(
-        Session(server.start())('KV/Range', key=b'k').count,
+        connect(server.start()).call('KV/Range', key=b'k').count,
         1,
         'the server starts without the guard, as 3.0.0 leaves it',
     )

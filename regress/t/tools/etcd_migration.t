@@ -4,13 +4,15 @@ import os
 import urllib.request
 
 import claviger
+from claviger import Cluster, tool
 from claviger.client import console
+from claviger.deployment import migration
 from claviger.deployment.migration import (
     ALL,
     SAMPLE_USERS,
-    Session,
     accounts,
     compare,
+    connect,
     etcd_restore,
     history,
     login,
@@ -26,23 +28,24 @@ from claviger.deployment.migration import (
     view,
     view_of_copy,
 )
-from claviger.server.catchup import FLAGS, are_equal, tool
-from claviger.server.cluster import Cluster
+from claviger.server.catchup import FLAGS, are_equal
 
 TAP = claviger.Tap()
 READ, WRITE = 0, 1
 
 
 def add_user(root, name, *roles, **fields):
-    root('Auth/UserAdd', name=name, **(fields or dict(password=name + '-pw')))
+    root.call(
+        'Auth/UserAdd', name=name, **(fields or dict(password=name + '-pw'))
+    )
     for role in roles:
-        root('Auth/UserGrantRole', user=name, role=role)
+        root.call('Auth/UserGrantRole', user=name, role=role)
 
 
 def add_role(root, name, *permissions):
-    root('Auth/RoleAdd', name=name)
+    root.call('Auth/RoleAdd', name=name)
     for kind, key, end in permissions:
-        root(
+        root.call(
             'Auth/RoleGrantPermission',
             name=name,
             perm=dict(permType=kind, key=key, range_end=end),
@@ -100,7 +103,7 @@ def test_cluster():
         'three members restored from an etcd snapshot serve its keys',
     )
     TAP.equal(
-        sorted(history(Session(cluster[0]))[0]),
+        sorted(history(connect(cluster[0]))[0]),
         [1000004, 1000005],
         "a restored cluster keeps etcd's bumped revision",
     )
@@ -122,8 +125,8 @@ def test_cluster():
     path = save(bumped.start())
     new = start_etcd(path)
     TAP.equal(
-        (etcd_restore(path, new_path())['revision'], history(Session(new))),
-        (1001005, history(Session(bumped))),
+        (etcd_restore(path, new_path())['revision'], history(connect(new))),
+        (1001005, history(connect(bumped))),
         'etcd restores a snapshot whose revision was bumped without a key change',
     )
     new.kill9()
@@ -138,11 +141,11 @@ def test_cluster():
 def test_directory():
     old = new_etcd().start()
     data = old.data
-    root = Session(old)
+    root = connect(old)
     for lease in 7, 8:
-        root('Lease/LeaseGrant', ID=lease, TTL=5000)
-        root('KV/Put', key=b'l/%d' % lease, lease=lease)
-    root('Lease/LeaseRevoke', ID=7)
+        root.call('Lease/LeaseGrant', ID=lease, TTL=5000)
+        root.call('KV/Put', key=b'l/%d' % lease, lease=lease)
+    root.call('Lease/LeaseRevoke', ID=7)
     text = refusal(data)
     TAP.ok(
         'etcd is running' in text and 'etcdctl snapshot save' in text,
@@ -159,8 +162,8 @@ def test_directory():
     )
 
     # etcd 3.4 does not save its index for any of these
-    root = Session(old.start())
-    root('Lease/LeaseGrant', ID=9, TTL=6000)
+    root = connect(old.start())
+    root.call('Lease/LeaseGrant', ID=9, TTL=6000)
     add_role(root, 'clav_compact', (READ, b'z', b''))
     add_role(root, 'etcd_clav_compact', (WRITE, b'z', b''))
     add_role(
@@ -174,7 +177,7 @@ def test_directory():
     claviger.error_of(lambda: add_role(root, 'keyless', (READ, b'', b'\0')))
     add_user(root, 'root', 'root')
     add_user(root, 'ann', 'clav_compact', 'twice', 'keyless')
-    root('Auth/AuthEnable')
+    root.call('Auth/AuthEnable')
     passwords = dict(root='root-pw', ann='ann-pw')
     want = view_of_copy(old, passwords)
     stop_etcd(old)
@@ -188,14 +191,16 @@ def test_directory():
     )
     TAP.ok(
         'renamed to "etcd_etcd_clav_compact"' in text
-        and not login(server, 'ann', 'ann-pw').may('KV/Compact', revision=2),
+        and not migration.may(
+            login(server, 'ann', 'ann-pw'), 'KV/Compact', revision=2
+        ),
         'an etcd role with a predefined name is renamed and gains no privileges',
         text,
     )
     root = login(server, 'root', 'root-pw')
-    root('Lease/LeaseRevoke', ID=8)
+    root.call('Lease/LeaseRevoke', ID=8)
     TAP.equal(
-        root('KV/Range', **ALL).count,
+        root.call('KV/Range', **ALL).count,
         0,
         'an imported key is deleted when its lease is revoked',
     )
@@ -215,9 +220,9 @@ def test_directory():
 def test_tree(server):
     """123 pages fit below a branch.  With 124 leaves the last must not be left
     without a sibling."""
-    root = Session(server)
+    root = connect(server)
     for first in range(0, 124 * 8, 124):
-        root(
+        root.call(
             'KV/Txn',
             success=[
                 dict(request_put=dict(key=b'%03d' % n, value=b'v' * 450))
@@ -225,11 +230,11 @@ def test_tree(server):
             ],
         )
     new = start_etcd(save(server))
-    for side in root, Session(new):
-        revision = side(
+    for side in root, connect(new):
+        revision = side.call(
             'KV/DeleteRange', key=b'001', range_end=b'991'
         ).header.revision
-        side('KV/Compact', revision=revision, physical=True)
+        side.call('KV/Compact', revision=revision, physical=True)
     compare(
         TAP,
         view(new, {}),
@@ -240,16 +245,16 @@ def test_tree(server):
 
 
 def test_accounts(server):
-    root = Session(server)
+    root = connect(server)
     add_role(root, 'app', (READ, b'a/', b'a0'))
     add_user(root, 'root', 'root', 'app')
     add_user(root, 'ann', 'app', 'clav_snapshot')
     add_user(root, 'machine', 'root', options=dict(no_password=True))
-    root('Auth/AuthEnable')
+    root.call('Auth/AuthEnable')
     console.Client(server, 'root', 'root-pw').ask(
         "ALTER PREFIX 'a/' LIMIT '1MB'"
     )
-    login(server, 'ann', 'ann-pw')('Lease/LeaseGrant', ID=5, TTL=5000)
+    login(server, 'ann', 'ann-pw').call('Lease/LeaseGrant', ID=5, TTL=5000)
     TAP.like(
         tool('clav_dump', '--for-etcd', save(server, 'ann:ann-pw'))[1],
         'no administrator can log in',
@@ -257,7 +262,7 @@ def test_accounts(server):
     )
     server.stop()
     server.args.append('--password-encryption=bcrypt')
-    login(server.start(), 'root', 'root-pw')(
+    login(server.start(), 'root', 'root-pw').call(
         'Auth/UserChangePassword', name='root', password='nöu'
     )
     path = save(server, 'ann:ann-pw')
@@ -297,13 +302,13 @@ def test_accounts(server):
         not in urllib.request.urlopen('http://%s/version' % new.endpoint).read()
     )
     unchanged = save(new, 'root:nöu')
-    root('Auth/UserChangePassword', name='ann', password='other')
+    root.call('Auth/UserChangePassword', name='ann', password='other')
     TAP.equal(
         permissions(login(new, 'ann', 'other')),
         permissions(login(server, 'ann', 'ann-pw')),
         'a user has the same permissions in etcd after the move back',
     )
-    root('Auth/UserRevokeRole', name='ann', role='app')
+    root.call('Auth/UserRevokeRole', name='ann', role='app')
     test_own_bucket(path, unchanged, save(new, 'root:nöu'))
 
 
@@ -347,7 +352,9 @@ def test_own_bucket(ours, unchanged, changed):
     TAP.ok(
         'etcd has changed users or roles' in text
         and not login(server, 'ann', 'ann-pw')
-        and not login(server, 'ann', 'other').may('KV/Range', key=b'a/1'),
+        and not migration.may(
+            login(server, 'ann', 'other'), 'KV/Range', key=b'a/1'
+        ),
         'a password or role that was withdrawn in etcd does not come back',
         text,
     )
@@ -360,7 +367,7 @@ for sample_name in os.environ.get(
     test_sample(sample_name)
 test_cluster()
 test_directory()
-ours = console.Server().start()
+ours = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
 test_tree(ours)
 test_accounts(ours)
 TAP.done()

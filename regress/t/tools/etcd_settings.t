@@ -29,11 +29,11 @@ from claviger.auth import certs
 from claviger.deployment import document
 
 TAP = claviger.Tap()
-PROGRAM = os.path.join(claviger.BINDIR, 'claviger')
+PROGRAM = claviger.program('claviger')
 RECORD = os.path.join(claviger.TOP, 'regress', 'data', 'etcd', 'settings.json')
 RECORDED_PROGRAMS = os.environ.get('SETTINGS_RECORD', '').split()
 IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
-WORK = os.path.join(claviger._tmp, 'work')
+WORK = claviger.path('work')
 
 # (values of a flag, values in YAML); the first of each is an ordinary one
 NUMBERS = (
@@ -453,7 +453,7 @@ def refusal_of_start(program, case):
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()
         claviger.wait_until(
-            lambda: not claviger._group_lives(
+            lambda: not claviger.group_lives(
                 process.pid, directory + '/default.claviger'
             )
         )

@@ -26,8 +26,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 import claviger
+from claviger import op_put
 from claviger.auth import certs
-from claviger.client.rpc import auth, call, op_put
 from claviger.deployment import document, migration
 from claviger.deployment.clavfollow import Tool
 from claviger.server import etcd
@@ -243,20 +243,20 @@ def log_in(client, user, password):
     tokens = []
     claviger.error_of(
         lambda: tokens.append(
-            auth(client, 'Authenticate', name=user, password=password).token
+            client.call('Auth/Authenticate', name=user, password=password).token
         )
     )
     return tokens[0] if tokens else None
 
 
 def succeeds(client, method, **fields):
-    return claviger.error_of(lambda: call(client, method, **fields)) is None
+    return claviger.error_of(lambda: client.call(method, **fields)) is None
 
 
 def is_unavailable(client):
-    return (
-        claviger.error_of(lambda: call(client, 'KV/Range', key=b'k')) or [None]
-    )[0] == grpc.StatusCode.UNAVAILABLE
+    return (claviger.error_of(lambda: client.range(b'k')) or [None])[
+        0
+    ] == grpc.StatusCode.UNAVAILABLE
 
 
 def reads(client, user, password):
@@ -394,7 +394,7 @@ def judge(report, before, after):
 
 
 def start_etcd(setup, snapshot=None):
-    server = etcd.EtcdServer(
+    server = etcd.Etcd(
         [
             '--heartbeat-interval=10',
             '--election-timeout=100',
@@ -414,23 +414,21 @@ def start_etcd(setup, snapshot=None):
 
 def add_users(root, users):
     for user in users:
-        auth(
-            root,
-            'UserAdd',
+        root.call(
+            'Auth/UserAdd',
             name=user,
             password=PASSWORDS[user] or '',
             options=dict(no_password=PASSWORDS[user] is None),
         )
-        auth(root, 'RoleAdd', name=user)
-        auth(root, 'UserGrantRole', user=user, role=user)
+        root.call('Auth/RoleAdd', name=user)
+        root.call('Auth/UserGrantRole', user=user, role=user)
         if user != 'root':
-            auth(
-                root,
-                'RoleGrantPermission',
+            root.call(
+                'Auth/RoleGrantPermission',
                 name=user,
                 perm=dict(permType=2, key=b'/' + user.encode()),
             )
-    auth(root, 'AuthEnable')
+    root.call('Auth/AuthEnable')
 
 
 def hba_rules(rng, has_ca):

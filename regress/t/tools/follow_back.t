@@ -11,12 +11,11 @@ import re
 import types
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, pb
+from claviger import tool as run_tool
 from claviger.client import console
-from claviger.client.rpc import pb
 from claviger.deployment import document, migration
 from claviger.deployment.clavfollow import FENCED, Tool, Writer, accepts_writes
-from claviger.server.catchup import tool as run_tool
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 LOGIN = migration.new_path(b'root:' + ROOT_PASSWORD.encode())
@@ -194,22 +193,24 @@ def test_cluster():
         'it warns about a member that was not stopped',
     )
     back.tool().expect(TAP, 1, 'already exists', 'it does not replace its file')
-    root = migration.Session(
+    root = migration.connect(
         migration.start_etcd(back.output), 'root', ROOT_PASSWORD
     )
     TAP.equal(
         {each[1:] for each in writer.acknowledged}
         - {
             (kv.key, kv.mod_revision)
-            for kv in root('KV/Range', **migration.ALL).kvs
+            for kv in root.call('KV/Range', **migration.ALL).kvs
         },
         set(),
         'etcd has every acknowledged write at its revision',
     )
-    TAP.equal(list(root('Maintenance/Alarm').alarms), [], 'etcd has no alarm')
-    root.client.token = token
+    TAP.equal(
+        list(root.call('Maintenance/Alarm').alarms), [], 'etcd has no alarm'
+    )
+    root.token = token
     TAP.like(
-        claviger.text_of(lambda: root('KV/Range', key=b'k', timeout=20)),
+        claviger.text_of(lambda: root.call('KV/Range', key=b'k', timeout=20)),
         'invalid auth token',
         "etcd rejects Claviger's token instead of waiting for its index, so the client logs in again",
     )

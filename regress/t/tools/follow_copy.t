@@ -6,9 +6,8 @@ how it recovers."""
 import os
 
 import claviger
+from claviger import ROOT_PASSWORD, Stream, tool
 from claviger.client import console
-from claviger.client.rpc import pb, protos
-from claviger.client.watch import Stream
 from claviger.deployment import migration
 from claviger.deployment.clavfollow import (
     FOLLOWING,
@@ -18,8 +17,6 @@ from claviger.deployment.clavfollow import (
     put_many,
     revision,
 )
-from claviger.server.catchup import tool
-from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 pair = Pair()
@@ -32,12 +29,9 @@ def refusal(action):
 
 
 def follow(token, operation):
-    messages = protos['clavigerpb']
     return refusal(
         lambda: claviger.Client(new, token=token).call(
-            'clavigerpb.Migration/Follow',
-            messages.FollowRequest(operation=operation),
-            messages.FollowResponse,
+            'clavigerpb.Migration/Follow', operation=operation
         )
     )
 
@@ -145,16 +139,16 @@ def test_first_copy():
 
 
 def test_clients():
-    alice = migration.Session(new, 'alice', 'pw')
+    alice = migration.connect(new, 'alice', 'pw')
     TAP.equal(
         [
-            alice.may('KV/Range', key=key, serializable=True)
+            migration.may(alice, 'KV/Range', key=key, serializable=True)
             for key in (b'a/1', b'z')
         ],
         [True, False],
         'a following cluster serves logins and enforces permissions on serializable reads',
     )
-    root = migration.Session(new, 'root', ROOT_PASSWORD)
+    root = migration.connect(new, 'root', ROOT_PASSWORD)
     for method, fields in {
         'KV/Range': dict(key=b'a'),
         'KV/Put': dict(key=b'a'),
@@ -166,26 +160,19 @@ def test_clients():
         'Lease/LeaseTimeToLive': dict(ID=5),
     }.items():
         TAP.ok(
-            FOLLOWING in refusal(lambda: root(method, **fields)),
+            FOLLOWING in refusal(lambda: root.call(method, **fields)),
             method + ' is refused by a following cluster, even for root',
         )
     TAP.ok(
-        FOLLOWING
-        in refusal(
-            lambda: root.client.stream(
-                'etcdserverpb.Lease/LeaseKeepAlive',
-                pb.LeaseKeepAliveRequest(ID=5),
-                pb.LeaseKeepAliveResponse,
-            )
-        ),
+        FOLLOWING in refusal(lambda: root.stream('Lease/LeaseKeepAlive', ID=5)),
         'a following cluster refuses a keepalive instead of reporting the lease as expired',
     )
     TAP.ok(
-        FOLLOWING in root('Maintenance/Status').errors[0],
+        FOLLOWING in root.call('Maintenance/Status').errors[0],
         'Status reports that a following cluster has not been promoted',
     )
     TAP.ok(
-        'not the next one' in follow(root.client.token, BEGIN_SESSION),
+        'not the next one' in follow(root.token, BEGIN_SESSION),
         'Migration/Follow rejects an operation from another session',
     )
 
@@ -193,7 +180,7 @@ def test_clients():
 def test_run():
     follower = pair.tool('run').until('following at revision')
     old.put('largest', b'x' * (1536 * 1024 - 64))
-    old.call('KV/DeleteRange', key=b'many/5', range_end=b'many0')
+    old.delete(b'many/5', range_end=b'many0')
     for member in new, old:
         member.kill9()
         member.start()
@@ -203,7 +190,7 @@ def test_run():
         keys(pair.new) == keys(pair.old),
         'the copy keeps up with the largest value, a huge revision and crashes of both servers',
     )
-    old.call('KV/DeleteRange', key=b'largest')
+    old.delete(b'largest')
     old.call('KV/Compact', revision=50)
     TAP.ok(
         claviger.wait_until(
@@ -229,7 +216,7 @@ def test_run():
 
 
 def test_lost_events():
-    old.call('KV/DeleteRange', key=b'many/', range_end=b'many0')
+    old.delete(b'many/', range_end=b'many0')
     pair.tool('run', inject='follow-before-send@3=kill').wait()
     TAP.ok(
         len(keys(pair.old)) < len(keys(pair.new)) < 1000,
@@ -239,9 +226,7 @@ def test_lost_events():
     copy('the copy recovers after etcd compacts a partly applied revision')
     old.put('a/1', 'again', lease=-8)
     old.call(
-        'KV/Compact',
-        revision=old.call('KV/DeleteRange', key=b'a/2').header.revision,
-        physical=True,
+        'KV/Compact', revision=old.delete(b'a/2').header.revision, physical=True
     )
     copy(
         'the copy continues from a new snapshot after etcd compacts past it',
@@ -366,7 +351,7 @@ def test_switch():
     )
     new.call('Auth/UserRevokeRole', name='alice', role='clav_compact')
     here, there = (
-        migration.Session(member, 'root', ROOT_PASSWORD)
+        migration.connect(member, 'root', ROOT_PASSWORD)
         for member in (new, old)
     )
     for part in migration.history, migration.leases, accounts:
@@ -393,8 +378,10 @@ def test_switch():
 
 def test_without_authentication():
     source, target = migration.new_etcd().start(), claviger.Server().start()
-    migration.Session(source)('KV/Put', key=b'a')
-    migration.Session(source)('Auth/UserAdd', name='anybody', password='pw')
+    migration.connect(source).call('KV/Put', key=b'a')
+    migration.connect(source).call(
+        'Auth/UserAdd', name='anybody', password='pw'
+    )
     watch = Stream(claviger.Client(target))
     watch.create(key=b'a')
     command = [
@@ -418,7 +405,7 @@ def test_without_authentication():
         'a switch succeeds between clusters without authentication',
     )
     TAP.equal(
-        migration.Session(target)('Auth/UserList').users,
+        migration.connect(target).call('Auth/UserList').users,
         [],
         'a switch from an etcd without authentication copies no users',
     )

@@ -9,10 +9,10 @@ import threading
 import time
 
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.deployment import migration
 from claviger.deployment.clavfollow import Pair, keys
 from claviger.server import etcd
-from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 
@@ -51,7 +51,7 @@ class SlowLink:
 
 
 def leases(member):
-    return migration.leases(migration.Session(member, 'root', ROOT_PASSWORD))
+    return migration.leases(migration.connect(member, 'root', ROOT_PASSWORD))
 
 
 def start_proxy(member):

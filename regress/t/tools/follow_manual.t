@@ -13,7 +13,6 @@ import types
 os.environ['GRPC_VERBOSITY'] = 'NONE'  # a refused handshake would be logged
 import claviger
 from claviger.auth import certs
-from claviger.client.rpc import call
 from claviger.deployment import document, migration
 from claviger.server import etcd
 
@@ -112,9 +111,9 @@ class Site(document.Shell):
             done.stdout,
         )
         # the peer URL of the test's etcd has no TLS
-        self.etcd = etcd.EtcdServer(
+        self.etcd = etcd.Etcd(
             [flag for flag in self.etcd_flags if not flag.startswith('--peer')],
-            tls=True,
+            scheme='https',
         )
         migration.etcd_restore(self.path('etcd.db'), self.etcd.data)
         self.etcd.start()
@@ -127,12 +126,7 @@ class Site(document.Shell):
             cert,
             key,
         )
-        return (
-            claviger.error_of(
-                lambda: call(client, 'KV/Range', key=b'/billing/')
-            )
-            is None
-        )
+        return claviger.error_of(lambda: client.range(b'/billing/')) is None
 
 
 def add_applications(site):

@@ -12,12 +12,11 @@ import types
 
 os.environ['GRPC_VERBOSITY'] = 'NONE'  # a refused handshake would be logged
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.auth import certs
-from claviger.client.rpc import protos
 from claviger.deployment import document, migration
 from claviger.deployment.clavfollow import Pair, Tool, put_many
 from claviger.server import etcd
-from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 
@@ -34,7 +33,7 @@ def test_mutual_tls():
         '--trusted-ca-file=' + ca.ca,
         '--client-cert-auth',
     ]
-    old = etcd.EtcdServer(flags, tls=True).start()
+    old = etcd.Etcd(flags, scheme='https').start()
     shell.run(
         f'''export ETCDCTL_ENDPOINTS={old.url} ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
         etcdctl put /secret x; etcdctl user add root:pw; etcdctl user grant-role root root; etcdctl auth enable
@@ -129,13 +128,7 @@ def test_mutual_tls():
         claviger.error_of(
             lambda: claviger.Client(
                 types.SimpleNamespace(endpoint=url[len('https://') :]), ca.ca
-            ).call(
-                'etcdserverpb.Auth/Authenticate',
-                protos['etcdserverpb'].AuthenticateRequest(
-                    name='root', password='pw'
-                ),
-                protos['etcdserverpb'].AuthenticateResponse,
-            )
+            ).call('Auth/Authenticate', name='root', password='pw')
         ),
         'a password alone does not',
     )
@@ -210,9 +203,9 @@ def test_revocation_lists():
         '--trusted-ca-file=' + cas,
         '--client-crl-file=' + first.crl(),
     ]
-    old = etcd.EtcdServer(flags, tls=True).start()
+    old = etcd.Etcd(flags, scheme='https').start()
     new = claviger.Server(
-        flags + ['--trusted-ca-file=' + with_key], tls=True
+        flags + ['--trusted-ca-file=' + with_key], scheme='https'
     ).start()
     sides = [
         word
@@ -260,14 +253,9 @@ def test_revocation_lists():
         '(?m)^opens .*names no issuers',
         'such a list may also concern intermediate CAs, which opens',
     )
-    messages = protos['clavigerpb']
     policy = (
         claviger.Client(new, first.ca, *root)
-        .call(
-            'clavigerpb.Migration/Follow',
-            messages.FollowRequest(wants_policy=True),
-            messages.FollowResponse,
-        )
+        .call('clavigerpb.Migration/Follow', wants_policy=True)
         .policy
     )
     TAP.equal(
@@ -371,7 +359,7 @@ def test_evidence():
             for key in (b'a', b'b')
         ],
     )
-    old.call('KV/DeleteRange', key=b'\0', range_end=b'\0')
+    old.delete(b'\0', range_end=b'\0')
     for _ in range(3):
         old.call('Lease/LeaseGrant', TTL=600)
     tool = pair.switch('--dry-run')
@@ -411,14 +399,9 @@ def test_members_and_modules():
         r'opens .*\(rbac\)',
         'so does a member on which roles do not decide',
     )
-    messages = protos['clavigerpb']
     policy = (
         claviger.Client(odd, token=odd.login('root', ROOT_PASSWORD))
-        .call(
-            'clavigerpb.Migration/Follow',
-            messages.FollowRequest(wants_policy=True),
-            messages.FollowResponse,
-        )
+        .call('clavigerpb.Migration/Follow', wants_policy=True)
         .policy
     )
     TAP.ok(
@@ -431,9 +414,7 @@ def test_members_and_modules():
     TAP.like(
         claviger.text_of(
             lambda: claviger.Client(odd).call(
-                'clavigerpb.Migration/Follow',
-                messages.FollowRequest(wants_policy=True),
-                messages.FollowResponse,
+                'clavigerpb.Migration/Follow', wants_policy=True
             )
         ),
         'user name is empty',

@@ -8,12 +8,11 @@ import signal
 import time
 
 import claviger
+from claviger import ROOT_PASSWORD, pb
 from claviger.client import console
-from claviger.client.rpc import pb
 from claviger.deployment import migration
 from claviger.deployment.clavfollow import Pair, Tool, Writer, keys
 from claviger.server import etcd
-from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 FENCED_STEPS = [
@@ -361,9 +360,7 @@ def test_compactions():
     def compact():
         old.put('k', '')
         old.call(
-            'KV/Compact',
-            token='',
-            revision=old.call('KV/DeleteRange', key=b'k').header.revision,
+            'KV/Compact', token='', revision=old.delete(b'k').header.revision
         )
 
     tool = pair.switch(holds=['follow-before-fence', 'follow-fenced']).until(

@@ -90,7 +90,7 @@ def without_modules():
     bindir = document.Shell().path('bin')
     os.mkdir(bindir)
     for name in 'clav_ctl', 'clav_module', 'claviger':
-        shutil.copy(os.path.join(claviger.BINDIR, name), bindir)
+        shutil.copy(claviger.program(name), bindir)
     return bindir + '/clav_ctl'
 
 
@@ -99,7 +99,7 @@ is_root = TAP.requires(
 )
 if is_root:
     claviger.let_everybody_run()
-    shutil.copytree(claviger.BUILDDIR + '/lib', claviger.BINDIR + '/../lib')
+    shutil.copytree(claviger.BUILDDIR + '/lib', claviger.program('../lib'))
 lonely = without_modules()
 for arguments in SINGLE, CLUSTER:
     check_refused(

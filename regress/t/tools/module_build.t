@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import claviger
-from claviger.harness.scratch import path, write
+from claviger import path, write
 
 TAP = claviger.Tap()
 

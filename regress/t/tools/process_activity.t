@@ -6,14 +6,12 @@ import re
 import time
 
 import claviger
-from claviger import error_of, wait_until
+from claviger import error_of, pb, protos, wait_until
 from claviger.client import console
 from claviger.client.jsonclient import JsonClient
-from claviger.client.rpc import call, pb
-from claviger.faults import injection
 
 TAP = claviger.Tap()
-LOCKS = claviger.load_protos()['v3lockpb']
+LOCKS = protos['v3lockpb']
 LINE = re.compile(
     r'(LOG|WARNING): duration: \d+\.\d{3} ms  (?:rpc|statement)="([\w ]+)" outcome=(\w+) '
     r'address=127\.0\.0\.1:\d+ user=(".*")$',
@@ -55,14 +53,14 @@ def logged(server, action):
     action()
     return [
         (*line[:3], json.loads(line[3]))
-        for line in LINE.findall(claviger.log_since(server, position))
+        for line in LINE.findall(server.log_since(position))
     ]
 
 
 def log_in(server, name):
     client = claviger.Client(server)
     return client.with_token(
-        call(client, 'Auth/Authenticate', name=name, password='hush').token
+        client.call('Auth/Authenticate', name=name, password='hush').token
     )
 
 
@@ -91,24 +89,21 @@ def check_titles(server, alice, eve):
         'the postmaster keeps its command line',
     )
     TAP.equal(
-        logged(server, lambda: call(alice, 'KV/Range', key=b'a')),
+        logged(server, lambda: alice.range(b'a')),
         [],
         'requests are not logged by default',
     )
     shows(server, 'alice 127.0.0.1 idle')
-    error_of(lambda: call(eve, 'KV/Range', key=b'a'))
+    error_of(lambda: eve.range(b'a'))
     shows(server, 'e?ve??[2J"%n'.ljust(63, 'x') + ' 127.0.0.1 idle')
-    error_of(lambda: call(eve.with_token(None), 'KV/Range', key=b'a'))
+    error_of(lambda: eve.with_token(None).range(b'a'))
     shows(server, '- 127.0.0.1 idle')
 
 
 def check_lines(server, root, alice, eve):
     def put(client):
         return logged(
-            server,
-            lambda: error_of(
-                lambda: call(client, 'KV/Put', key=b'hush', value=b'hush')
-            ),
+            server, lambda: error_of(lambda: client.put(b'hush', b'hush'))
         )
 
     change(root, 'log_min_duration', 0)
@@ -159,21 +154,13 @@ def check_lines(server, root, alice, eve):
     busy.close()
     TAP.ok(
         wait_until(
-            lambda: 'statement="SELECT" outcome=57014'
-            in claviger.log_since(server, 0)
+            lambda: 'statement="SELECT" outcome=57014' in server.log_since(0)
         ),
         'a query whose client disconnects is logged as canceled',
     )
 
-    alice.call(
-        'v3lockpb.Lock/Lock', LOCKS.LockRequest(name=b'l'), LOCKS.LockResponse
-    )
-    alice.first(
-        'etcdserverpb.Watch/Watch',
-        pb.WatchRequest(create_request=dict(key=b'a')),
-        pb.WatchResponse,
-        True,
-    )
+    alice.call('v3lockpb.Lock/Lock', name=b'l')
+    alice.first('Watch/Watch', create_request=dict(key=b'a'))
     wait_until(
         lambda: claviger.metric(
             server, 'etcd_debugging_mvcc_watch_stream_total'
@@ -185,7 +172,7 @@ def check_lines(server, root, alice, eve):
         wait_until(lambda: not put(alice)),
         'requests faster than log_min_duration are not logged',
     )
-    text = '\n'.join(re.findall('duration: .*', claviger.log_since(server, 0)))
+    text = '\n'.join(re.findall('duration: .*', server.log_since(0)))
     TAP.equal(
         [
             word
@@ -198,12 +185,14 @@ def check_lines(server, root, alice, eve):
 
 
 def in_the_sandbox():
-    server = console.Server([NO_WARNINGS]).start()
-    server.set_up()
+    server = claviger.Server(
+        claviger.CHEAP_LOGINS + [NO_WARNINGS], console=True
+    ).start()
+    console.set_up(server)
     root = console.Client(server)
     root.ask("CREATE USER alice PASSWORD 'hush' IN ROLE root")
     alice = log_in(server, 'alice')
-    call(alice, 'Auth/UserAdd', name=HOSTILE, password='hush')
+    alice.call('Auth/UserAdd', name=HOSTILE, password='hush')
     eve = log_in(server, HOSTILE)
     check_titles(server, alice, eve)
     check_lines(server, root, alice, eve)
@@ -221,7 +210,7 @@ def in_the_sandbox():
 
 
 def client_gives_up():
-    points = injection.Points([('apply-before-batch', 'hold')])
+    points = claviger.Points([('apply-before-batch', 'hold')])
     server = claviger.Server(
         ['--warning-unary-request-duration=1', '--log-min-duration=1'],
         env=points.env(),

@@ -199,7 +199,7 @@ server = claviger.Server(
         '--key-file',
         os.path.join(server.dir, 'server.key'),
     ],
-    tls=True,
+    scheme='https',
 )
 plain_port = claviger.free_port()
 server.args += [
@@ -207,7 +207,6 @@ server.args += [
     '%s,http://127.0.0.1:%d' % (server.url, plain_port),
 ]
 server.start()
-P = claviger.load_protos()
 
 
 def check(port, goodbye, hello=b''):
@@ -239,11 +238,7 @@ for port in (server.port, plain_port):
 for goodbye in ('close', 'reset'):
     check(server.port, goodbye, certs.client_hello())
 secured(ssl.create_default_context(cafile=ca))
-answer = probe.call(
-    'grpc.health.v1.Health/Check',
-    P['health'].HealthCheckRequest(),
-    P['health'].HealthCheckResponse,
-)
+answer = probe.call('grpc.health.v1.Health/Check')
 probe.close()
 wait_until(lambda: len(claviger.children(server)) == 1)
 TAP.equal(
@@ -267,7 +262,7 @@ reader, writer = os.pipe()
 st = os.fstat(writer)
 output = subprocess.Popen(
     [
-        os.path.join(claviger.BINDIR, 'claviger'),
+        claviger.program('claviger'),
         '--data-dir',
         journal.data,
         '--listen-client-urls',

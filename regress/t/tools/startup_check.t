@@ -13,7 +13,7 @@ def check(server, *flags):
     """Exit status and what is printed."""
     done = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'claviger'),
+            claviger.program('claviger'),
             '--check',
             '--data-dir',
             server.data,
@@ -367,11 +367,8 @@ def main():
         '--initial-cluster=m1=http://localhost:2380',
     )
     for command in 'gateway', 'grpc-proxy':
-        got = claviger.run(
-            os.path.join(claviger.BINDIR, 'claviger'),
-            command,
-            'start',
-            '--endpoints=127.0.0.1:2379',
+        got = claviger.tool(
+            'claviger', command, 'start', '--endpoints=127.0.0.1:2379'
         )
         TAP.ok(
             got[0] == 2

@@ -39,7 +39,7 @@ def expect_no_start(name, server, pattern):
         'exit status %s' % status,
     )
     TAP.like(
-        lambda: claviger.log_since(server, position),
+        lambda: server.log_since(position),
         pattern,
         name + ': the log says why the server cannot start',
     )
@@ -71,12 +71,7 @@ def test_owner_of_data(server):
         'belongs to another user.*HINT',
     )
     TAP.like(
-        claviger.run(
-            os.path.join(claviger.BINDIR, 'claviger'),
-            '--check',
-            '--data-dir',
-            server.data,
-        )[1],
+        claviger.tool('claviger', '--check', '--data-dir', server.data)[1],
         'belongs to another user',
         'claviger --check reports data that belongs to another user',
     )
@@ -220,12 +215,14 @@ def test_certificates():
             'garbage',
         ),
     ):
-        expect_no_start(name, Server(args, tls=True), pattern)
+        expect_no_start(name, Server(args, scheme='https'), pattern)
 
     cert, key = CA.issue('late', expired=True)
-    server = Server(['--cert-file', cert, '--key-file', key], tls=True).start()
+    server = Server(
+        ['--cert-file', cert, '--key-file', key], scheme='https'
+    ).start()
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'ERROR: cert_file: the certificate .* has expired',
         'a server with an expired certificate starts, with an error in the log',
     )
@@ -247,7 +244,7 @@ def test_max_connections():
             '--command-timeout=2s', '--dial-timeout=2s', 'put', 'a', 'b'
         )
         if status == 0 or claviger.wait_until(
-            lambda: 'too many connections' in claviger.log_since(server, 0), 1
+            lambda: 'too many connections' in server.log_since(0), 1
         ):
             break
     TAP.ok(status != 0, 'a connection beyond max_connections is refused')
@@ -257,7 +254,7 @@ def test_max_connections():
         'etcdctl reports an error for a connection beyond max_connections',
     )
     TAP.like(
-        lambda: claviger.log_since(server, 0),
+        lambda: server.log_since(0),
         'too many connections.*limit: max_connections',
         'the log names max_connections as the reason for a refused connection',
     )
@@ -287,7 +284,9 @@ def test_unfinished_handshakes():
     """If the setting were ignored, the older connections to the server with the
     long timeout would be closed first."""
     patient, server = (
-        Server(GOOD_TLS + ['--handshake-timeout=' + limit], tls=True).start()
+        Server(
+            GOOD_TLS + ['--handshake-timeout=' + limit], scheme='https'
+        ).start()
         for limit in ('600s', '2s')
     )
     older = open_silent_connections(patient)

@@ -10,8 +10,6 @@ import claviger
 from claviger import wait_until
 from claviger.faults import seccomp
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
 TAP = claviger.Tap()
 KV, AU, MA, LE = (
     'etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease')
@@ -140,7 +138,7 @@ own = [p.pid for p in claviger.processes(server) if p.pid != backend]
 for pid in own:
     os.kill(pid, signal.SIGTERM)
 client = claviger.Client(server)
-client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b'), E.PutResponse)
+client.call(KV + 'Put', key=b'a', value=b'b')
 TAP.ok(
     set(own) <= {p.pid for p in claviger.processes(server)},
     'the raft worker and the auxiliary processes ignore a direct SIGTERM',
@@ -171,38 +169,20 @@ if seccomp.is_possible():
         'the server becomes ready under the system call filter of a hardened unit',
     )
     client = claviger.Client(server)
-    lease = client.call(
-        LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse
-    ).ID
-    client.call(
-        KV + 'Put',
-        E.PutRequest(key=b'a', value=b'b', lease=lease),
-        E.PutResponse,
-    )
-    client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
+    lease = client.call(LE + 'LeaseGrant', TTL=100).ID
+    client.call(KV + 'Put', key=b'a', value=b'b', lease=lease)
+    client.call(MA + 'Defragment')
     TAP.ok(
-        client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse),
+        client.stream(MA + 'Snapshot'),
         'the server sends a snapshot in a hardened unit',
     )
-    client.call(
-        AU + 'UserAdd',
-        E.AuthUserAddRequest(name='root', password='x'),
-        E.AuthUserAddResponse,
-    )
-    client.call(
-        AU + 'UserGrantRole',
-        E.AuthUserGrantRoleRequest(user='root', role='root'),
-        E.AuthUserGrantRoleResponse,
-    )
-    client.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    client.call(AU + 'UserAdd', name='root', password='x')
+    client.call(AU + 'UserGrantRole', user='root', role='root')
+    client.call(AU + 'AuthEnable')
     client.token = client.call(
-        AU + 'Authenticate',
-        E.AuthenticateRequest(name='root', password='x'),
-        E.AuthenticateResponse,
+        AU + 'Authenticate', name='root', password='x'
     ).token
-    answer = client.call(
-        KV + 'Range', E.RangeRequest(key=b'a'), E.RangeResponse
-    )
+    answer = client.call(KV + 'Range', key=b'a')
     TAP.equal(
         answer.kvs[0].value,
         b'b',

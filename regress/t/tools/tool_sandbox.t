@@ -27,12 +27,7 @@ def run(opened, tool, *args, **popen):
         BREAKOUT_TARGET=KEY,
     )
     result = subprocess.run(
-        [
-            os.path.join(claviger.BINDIR, tool),
-            '--encryption-key-file',
-            KEY,
-            *args,
-        ],
+        [claviger.program(tool), '--encryption-key-file', KEY, *args],
         env=env,
         text=True,
         capture_output=True,

@@ -314,9 +314,7 @@ def test_keys():
     browser.click('button', 'Keep my text')
     browser.fill('Value', "\\x41'")
     browser.confirm('Save')
-    stored = (
-        company[1].call('KV/Range', key=b'/config/database/password').kvs[0]
-    )
+    stored = company[1].range(b'/config/database/password').kvs[0]
     TAP.equal(
         (stored.value, stored.lease),
         (b"\\x41'", lease),
@@ -1250,9 +1248,7 @@ def test_keys_against_the_server():
     )
     stored = [
         kv.key
-        for kv in company[0]
-        .call('KV/Range', key=b'\0', range_end=b'\0', keys_only=True)
-        .kvs
+        for kv in company[0].range(b'\0', range_end=b'\0', keys_only=True).kvs
     ]
     TAP.ok(keys <= set(stored), 'random keys reach the server unchanged')
     TAP.equal(

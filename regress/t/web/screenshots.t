@@ -170,10 +170,8 @@ for method, keys in (
         company[0].call(
             method, token=company.token_of('mailer'), key=key.encode()
         )
-company[0].call(
-    'KV/DeleteRange',
-    token=company.token_of('mailer'),
-    key=b'/teams/messaging/state/mailer',
+company[0].delete(
+    b'/teams/messaging/state/mailer', token=company.token_of('mailer')
 )
 company.wait(
     lambda: len(

@@ -8,7 +8,7 @@ import os
 import socket
 
 import claviger
-from claviger.auth import certs
+from claviger.auth import access, certs
 from claviger.client import console, web
 
 TAP = claviger.Tap()
@@ -243,7 +243,7 @@ def test_logins():
         'a request without a token is rejected with status 401',
     )
     TAP.equal(
-        connect(token=claviger.made_up_token(5)).refusal('SELECT 1'),
+        connect(token=access.made_up_token(5)).refusal('SELECT 1'),
         (401, '28000'),
         'a request with an invalid token is rejected with status 401',
     )
@@ -499,13 +499,15 @@ def test_settings():
         )
 
     port = claviger.free_port()
-    secure = console.Server(
-        [
+    secure = claviger.Server(
+        claviger.CHEAP_LOGINS
+        + [
             '--listen-web=https://127.0.0.1:%d' % port,
             *tls,
             '--audit-required=true',
             '--modules=audit_log only=logins file=%s.tls' % AUDIT,
-        ]
+        ],
+        console=True,
     ).start()
     root = web.Client(port, tls=(authority.ca, *authority.issue('root')))
     root.rows('CREATE USER root IN ROLE root; AUTH ENABLE')
@@ -549,15 +551,17 @@ def test_settings():
     secure.stop()
 
 
-server = console.Server(
-    [
+server = claviger.Server(
+    claviger.CHEAP_LOGINS
+    + [
         '--listen-web=http://127.0.0.1:%d' % PORT,
         '--cors=*',
         '--host-whitelist=*',
         '--client-send-timeout=1h',
         '--first-request-timeout=0',
         '--read-snapshot-max-age=600s',
-    ]
+    ],
+    console=True,
 )
 AUDIT, HBA = os.path.join(server.dir, 'audit'), os.path.join(
     server.dir, 'hba.conf'

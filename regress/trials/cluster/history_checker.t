@@ -7,7 +7,7 @@ import itertools
 import random
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 
 import judge
 import linear

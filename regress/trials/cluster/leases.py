@@ -21,7 +21,7 @@ import time
 import grpc
 
 import claviger
-from claviger.server.cluster import Cluster
+from claviger import Cluster
 
 ARGS = [
     '--heartbeat-interval=50',
@@ -215,7 +215,7 @@ class Trial:
         begin = time.monotonic()
         grant = member.call(
             'Lease/LeaseGrant',
-            CALL_SECONDS,
+            timeout=CALL_SECONDS,
             ID=next(self.ids),
             TTL=rng.choice(TTLS),
         )
@@ -224,7 +224,7 @@ class Trial:
         )
         member.call(
             'Auth/RoleGrantPermission',
-            CALL_SECONDS,
+            timeout=CALL_SECONDS,
             name='holder',
             perm={'permType': 'WRITE', 'key': lease.key},
         )
@@ -233,11 +233,11 @@ class Trial:
         lease, choice = rng.choice(self.leases[-20:]), rng.random()
         if choice < 0.2:
             lease.revoked_from = min(lease.revoked_from, time.monotonic())
-            member.call('Lease/LeaseRevoke', CALL_SECONDS, ID=lease.id)
+            member.call('Lease/LeaseRevoke', timeout=CALL_SECONDS, ID=lease.id)
         elif choice < 0.4:
             member.call(
                 'Auth/RoleRevokePermission',
-                CALL_SECONDS,
+                timeout=CALL_SECONDS,
                 role='holder',
                 key=lease.key,
             )
@@ -276,7 +276,7 @@ class Trial:
         ):
             begin = time.monotonic()
             ttl = member.call(
-                'Lease/LeaseTimeToLive', CALL_SECONDS, ID=lease.id
+                'Lease/LeaseTimeToLive', timeout=CALL_SECONDS, ID=lease.id
             ).TTL
             lease.readings.append(Call(member, begin, time.monotonic(), ttl))
 
@@ -351,7 +351,7 @@ def check_promises(tap, seed, nmembers, faults, longest):
         [
             line
             for member in trial.cluster
-            for line in claviger.log_since(member, 0).splitlines()
+            for line in member.log_since(0).splitlines()
             if 'PANIC' in line or 'signal 6' in line or 'signal 11' in line
         ],
         [],

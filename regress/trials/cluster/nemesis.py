@@ -16,8 +16,8 @@ import threading
 import grpc
 
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.faults import hosts
-from claviger.server.cluster import ROOT_PASSWORD
 
 FAULTS = {}
 # During any other single fault a majority of the members must go on writing.
@@ -236,7 +236,7 @@ def flood(trial, victim, rng):
     )
     bench = subprocess.Popen(
         [
-            os.path.join(claviger.BINDIR, 'clav_bench'),
+            claviger.program('clav_bench'),
             '-e',
             victim.url,
             '-u',
@@ -263,10 +263,12 @@ def defragment(trial, victim, rng):
         # only runs with compacted rows are moved
         claviger.error_of(
             lambda: victim.call(
-                'KV/Compact', 1, revision=trial.workload.watched_revision()
+                'KV/Compact',
+                timeout=1,
+                revision=trial.workload.watched_revision(),
             )
         )
-        victim.call('Maintenance/Defragment', 1)
+        victim.call('Maintenance/Defragment', timeout=1)
 
     with _repeating(rewrite, 0.5):
         yield
@@ -278,7 +280,7 @@ def move_leader(trial, victim, rng):
         leader = trial.likely_leader()
         leader.call(
             'Maintenance/MoveLeader',
-            1,
+            timeout=1,
             targetID=rng.choice(trial.cluster.others(leader)).id,
         )
 
@@ -319,7 +321,7 @@ def relieve(trial, victim, rng):
     removal = threading.Timer(
         rng.choice((0, 0.05, 0.2, 0.7)),
         claviger.error_of,
-        [lambda: asked.call('Cluster/MemberRemove', 2, ID=victim.id)],
+        [lambda: asked.call('Cluster/MemberRemove', timeout=2, ID=victim.id)],
     )
     removal.start()
     yield

@@ -265,7 +265,7 @@ class Trial:
     def log_lines(self):
         for member in self.cluster.all_members:
             if os.path.exists(member.log):
-                for line in claviger.log_since(member, 0).splitlines():
+                for line in member.log_since(0).splitlines():
                     yield member, line
 
     def alarming_lines(self):

@@ -19,8 +19,7 @@ import time
 import grpc
 
 import claviger
-from claviger.client.rpc import call, pb
-from claviger.server.cluster import ROOT_PASSWORD
+from claviger import ROOT_PASSWORD, pb
 from claviger.workload import goclient
 
 import model
@@ -349,7 +348,9 @@ class Workload:
         )
         op.member, op.begin = way[0].name, self.now()
         try:
-            answer = call(client.with_token(token), method, seconds, **fields)
+            answer = client.with_token(token).call(
+                method, timeout=seconds, **fields
+            )
         except grpc.RpcError as error:
             op.end = self.now()
             self._note_error(way, op, error)

@@ -4,7 +4,7 @@ Only what the file `differences` names is smoothed out here: ids a server
 chooses, the order of what has none.
 """
 
-from sides import E
+from claviger import pb
 
 HEADER_IDS = ('cluster_id', 'member_id', 'raft_term')
 
@@ -32,9 +32,9 @@ def sort_value(kv, target):
 def smooth_range(request, answer):
     """Unstable sorts: order those of equal value by key, and leave out the last
     value if a limit may have cut among equals."""
-    if answer.count <= 12 or request.sort_target == E.RangeRequest.KEY:
+    if answer.count <= 12 or request.sort_target == pb.RangeRequest.KEY:
         return
-    if request.keys_only and request.sort_target == E.RangeRequest.VALUE:
+    if request.keys_only and request.sort_target == pb.RangeRequest.VALUE:
         # the values by which they are sorted are not there
         kvs = (
             sorted(answer.kvs, key=lambda kv: kv.key) if not answer.more else []
@@ -47,7 +47,7 @@ def smooth_range(request, answer):
         if answer.more and kvs:
             cut = sort_value(answer.kvs[-1], target)
             kvs = [kv for kv in kvs if sort_value(kv, target) != cut]
-        down = request.sort_order == E.RangeRequest.DESCEND
+        down = request.sort_order == pb.RangeRequest.DESCEND
         values = [sort_value(kv, target) for kv in answer.kvs]
         if values != sorted(values, reverse=down):
             return

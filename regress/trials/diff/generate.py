@@ -7,7 +7,9 @@ something; a history once made is a list of steps and needs neither.
 
 import random
 
-from sides import ANONYMOUS, CHOSEN, WRONG_TOKEN, A, E
+from claviger import authpb, pb
+
+from sides import ANONYMOUS, CHOSEN, WRONG_TOKEN
 from steps import Step
 
 KEYS = [
@@ -233,7 +235,7 @@ class Generator:
     def range_request(self):
         rnd = self.rnd
         key, end = self.range()
-        request = E.RangeRequest(
+        request = pb.RangeRequest(
             key=key, range_end=end, revision=self.a_revision()
         )
         if self.chance(25):
@@ -260,7 +262,7 @@ class Generator:
         return request
 
     def put_request(self):
-        request = E.PutRequest(
+        request = pb.PutRequest(
             key=self.key(), value=self.value(), prev_kv=self.chance(25)
         )
         if self.chance(40 if self.kind == 'lease' else 4):
@@ -279,14 +281,14 @@ class Generator:
         key, end = self.range() if self.chance(60) else (self.key(), b'')
         if end == b'\x00' and self.chance(80):
             end = b''  # leave something there
-        return E.DeleteRangeRequest(
+        return pb.DeleteRangeRequest(
             key=key, range_end=end, prev_kv=self.chance(35)
         )
 
     def compare(self):
         rnd = self.rnd
         key, end = self.range() if self.chance(25) else (self.key(), b'')
-        compare = E.Compare(
+        compare = pb.Compare(
             result=rnd.randrange(4),
             target=rnd.randrange(5),
             key=key,
@@ -297,40 +299,40 @@ class Generator:
             arm = rnd.randrange(5)  # an arm that is not the target's
         if self.chance(4):
             return compare  # no arm at all
-        if arm == E.Compare.VERSION:
+        if arm == pb.Compare.VERSION:
             compare.version = rnd.randrange(4)
-        elif arm == E.Compare.CREATE:
+        elif arm == pb.Compare.CREATE:
             compare.create_revision = rnd.choice(
                 [0, 0, rnd.randint(0, self.revision + 1)]
             )
-        elif arm == E.Compare.MOD:
+        elif arm == pb.Compare.MOD:
             compare.mod_revision = rnd.choice(
                 [0, rnd.randint(0, self.revision + 1)]
             )
-        elif arm == E.Compare.VALUE:
+        elif arm == pb.Compare.VALUE:
             compare.value = self.value()
         else:
             compare.lease = rnd.choice([0, 0, self.lease()])
             # the IDs that a server chooses have no specified order: ours are
             # random
-            if compare.lease >= CHOSEN and compare.result != E.Compare.EQUAL:
-                compare.result = E.Compare.NOT_EQUAL
+            if compare.lease >= CHOSEN and compare.result != pb.Compare.EQUAL:
+                compare.result = pb.Compare.NOT_EQUAL
         return compare
 
     def operation(self, depth):
         pick = self.rnd.random() * 100
         if pick < 35:
-            return E.RequestOp(request_range=self.range_request())
+            return pb.RequestOp(request_range=self.range_request())
         if pick < 70:
-            return E.RequestOp(request_put=self.put_request())
+            return pb.RequestOp(request_put=self.put_request())
         if pick < 85:
-            return E.RequestOp(request_delete_range=self.delete_request())
+            return pb.RequestOp(request_delete_range=self.delete_request())
         if pick < 99.5 and depth < 3:
-            return E.RequestOp(request_txn=self.txn_request(depth + 1))
+            return pb.RequestOp(request_txn=self.txn_request(depth + 1))
         return (
-            E.RequestOp()
+            pb.RequestOp()
             if self.chance(3)
-            else E.RequestOp(request_range=self.range_request())
+            else pb.RequestOp(request_range=self.range_request())
         )
 
     def txn_request(self, depth=0):
@@ -342,16 +344,16 @@ class Generator:
         ]
         if depth == 0 and self.chance(0.7):
             sizes[rnd.randrange(3)] = rnd.choice([127, 128, 129])
-        request = E.TxnRequest()
+        request = pb.TxnRequest()
         request.compare.extend(self.compare() for _ in range(sizes[0]))
         if sizes[1] > 3 or sizes[2] > 3:
             # otherwise the same key twice is all that ever happens
             request.success.extend(
-                E.RequestOp(request_put=E.PutRequest(key=b'many/%d' % i))
+                pb.RequestOp(request_put=pb.PutRequest(key=b'many/%d' % i))
                 for i in range(sizes[1])
             )
             request.failure.extend(
-                E.RequestOp(request_range=E.RangeRequest(key=b'many/%d' % i))
+                pb.RequestOp(request_range=pb.RangeRequest(key=b'many/%d' % i))
                 for i in range(sizes[2])
             )
             return request
@@ -371,9 +373,9 @@ class Generator:
 
     def make_txn(self):
         if self.chance(12):
-            request = E.TxnRequest(
+            request = pb.TxnRequest(
                 success=[
-                    E.RequestOp(request_range=self.range_request())
+                    pb.RequestOp(request_range=self.range_request())
                     for _ in range(self.rnd.randrange(1, 4))
                 ]
             )
@@ -403,7 +405,7 @@ class Generator:
         return Step(
             'Compact',
             identity,
-            E.CompactionRequest(revision=revision, physical=self.chance(30)),
+            pb.CompactionRequest(revision=revision, physical=self.chance(30)),
         )
 
     def make_misc(self):
@@ -414,7 +416,7 @@ class Generator:
         return Step(
             'Authenticate',
             WRONG_TOKEN if self.chance(0.5) else ANONYMOUS,
-            E.AuthenticateRequest(
+            pb.AuthenticateRequest(
                 name=self.rnd.choice(USERS + ['nobody', '']),
                 password=self.rnd.choice(PASSWORDS),
             ),
@@ -422,7 +424,7 @@ class Generator:
 
     def permission(self):
         key, end = self.range()
-        return A.Permission(
+        return authpb.Permission(
             permType=self.rnd.randrange(3), key=key, range_end=end
         )
 
@@ -454,37 +456,37 @@ class Generator:
         if name == 'UserDelete' and user in self.granters:
             user = 'never'
         make = {
-            'UserAdd': lambda: E.AuthUserAddRequest(
+            'UserAdd': lambda: pb.AuthUserAddRequest(
                 name='' if self.chance(2) else user,
                 password=rnd.choice(PASSWORDS) or 'one',
                 options=(
-                    A.UserAddOptions(no_password=True)
+                    authpb.UserAddOptions(no_password=True)
                     if self.chance(10)
                     else None
                 ),
             ),
-            'UserGet': lambda: E.AuthUserGetRequest(name=user),
-            'UserList': E.AuthUserListRequest,
-            'UserDelete': lambda: E.AuthUserDeleteRequest(name=user),
-            'UserChangePassword': lambda: E.AuthUserChangePasswordRequest(
+            'UserGet': lambda: pb.AuthUserGetRequest(name=user),
+            'UserList': pb.AuthUserListRequest,
+            'UserDelete': lambda: pb.AuthUserDeleteRequest(name=user),
+            'UserChangePassword': lambda: pb.AuthUserChangePasswordRequest(
                 name=user, password=rnd.choice(PASSWORDS[1:])
             ),
-            'UserGrantRole': lambda: E.AuthUserGrantRoleRequest(
+            'UserGrantRole': lambda: pb.AuthUserGrantRoleRequest(
                 user=user, role=role
             ),
-            'UserRevokeRole': lambda: E.AuthUserRevokeRoleRequest(
+            'UserRevokeRole': lambda: pb.AuthUserRevokeRoleRequest(
                 name=user, role=role
             ),
-            'RoleAdd': lambda: E.AuthRoleAddRequest(
+            'RoleAdd': lambda: pb.AuthRoleAddRequest(
                 name='' if self.chance(2) else role
             ),
-            'RoleGet': lambda: E.AuthRoleGetRequest(role=role),
-            'RoleList': E.AuthRoleListRequest,
-            'RoleDelete': lambda: E.AuthRoleDeleteRequest(role=role),
+            'RoleGet': lambda: pb.AuthRoleGetRequest(role=role),
+            'RoleList': pb.AuthRoleListRequest,
+            'RoleDelete': lambda: pb.AuthRoleDeleteRequest(role=role),
             'RoleGrantPermission': lambda: self.grant_request(role),
             'RoleRevokePermission': lambda: self.revoke_request(role),
-            'AuthEnable': E.AuthEnableRequest,
-            'AuthDisable': E.AuthDisableRequest,
+            'AuthEnable': pb.AuthEnableRequest,
+            'AuthDisable': pb.AuthDisableRequest,
         }
         step = Step(name, self.identity(root=75), make[name]())
         if (
@@ -497,7 +499,7 @@ class Generator:
                 Step(
                     'Authenticate',
                     ANONYMOUS,
-                    E.AuthenticateRequest(
+                    pb.AuthenticateRequest(
                         name=step.message.name, password=step.message.password
                     ),
                 ),
@@ -519,7 +521,7 @@ class Generator:
             permission.range_end = next(
                 e for k, e in given if k == permission.key
             )
-        return E.AuthRoleGrantPermissionRequest(name=role, perm=permission)
+        return pb.AuthRoleGrantPermissionRequest(name=role, perm=permission)
 
     def revoke_request(self, role):
         given = sorted(self.permissions.get(role, set()))
@@ -528,7 +530,7 @@ class Generator:
             if given and not self.chance(15)
             else self.range()
         )
-        return E.AuthRoleRevokePermissionRequest(
+        return pb.AuthRoleRevokePermissionRequest(
             role=role, key=key, range_end=end
         )
 
@@ -536,33 +538,37 @@ class Generator:
         """Users, roles and permissions with which the rest makes sense."""
         steps = [
             Step(
-                'UserAdd', '', E.AuthUserAddRequest(name='root', password='one')
+                'UserAdd',
+                '',
+                pb.AuthUserAddRequest(name='root', password='one'),
             ),
             Step(
-                'UserAdd', '', E.AuthUserAddRequest(name='ann', password='one')
+                'UserAdd', '', pb.AuthUserAddRequest(name='ann', password='one')
             ),
             Step(
-                'UserAdd', '', E.AuthUserAddRequest(name='bob', password='two')
+                'UserAdd', '', pb.AuthUserAddRequest(name='bob', password='two')
             ),
-            Step('RoleAdd', '', E.AuthRoleAddRequest(name='reader')),
-            Step('RoleAdd', '', E.AuthRoleAddRequest(name='both')),
+            Step('RoleAdd', '', pb.AuthRoleAddRequest(name='reader')),
+            Step('RoleAdd', '', pb.AuthRoleAddRequest(name='both')),
             Step(
                 'RoleGrantPermission',
                 '',
-                E.AuthRoleGrantPermissionRequest(
+                pb.AuthRoleGrantPermissionRequest(
                     name='reader',
-                    perm=A.Permission(
-                        permType=A.Permission.READ, key=b'p/', range_end=b'p0'
+                    perm=authpb.Permission(
+                        permType=authpb.Permission.READ,
+                        key=b'p/',
+                        range_end=b'p0',
                     ),
                 ),
             ),
             Step(
                 'RoleGrantPermission',
                 '',
-                E.AuthRoleGrantPermissionRequest(
+                pb.AuthRoleGrantPermissionRequest(
                     name='both',
-                    perm=A.Permission(
-                        permType=A.Permission.READWRITE,
+                    perm=authpb.Permission(
+                        permType=authpb.Permission.READWRITE,
                         key=b'a',
                         range_end=b'd',
                     ),
@@ -571,22 +577,22 @@ class Generator:
             Step(
                 'UserGrantRole',
                 '',
-                E.AuthUserGrantRoleRequest(user='ann', role='reader'),
+                pb.AuthUserGrantRoleRequest(user='ann', role='reader'),
             ),
             Step(
                 'UserGrantRole',
                 '',
-                E.AuthUserGrantRoleRequest(user='ann', role='both'),
+                pb.AuthUserGrantRoleRequest(user='ann', role='both'),
             ),
             Step(
                 'UserGrantRole',
                 '',
-                E.AuthUserGrantRoleRequest(user='bob', role='both'),
+                pb.AuthUserGrantRoleRequest(user='bob', role='both'),
             ),
             Step(
                 'UserGrantRole',
                 '',
-                E.AuthUserGrantRoleRequest(user='root', role='root'),
+                pb.AuthUserGrantRoleRequest(user='root', role='root'),
             ),
         ]
         if self.chance(20):
@@ -596,24 +602,24 @@ class Generator:
             Step(
                 'Authenticate',
                 '',
-                E.AuthenticateRequest(name='ann', password='one'),
+                pb.AuthenticateRequest(name='ann', password='one'),
             ),
             Step('AuthEnable'),
             Step(
                 'Authenticate',
                 '',
-                E.AuthenticateRequest(name='ann', password='one'),
+                pb.AuthenticateRequest(name='ann', password='one'),
             ),
             Step(
                 'Authenticate',
                 '',
-                E.AuthenticateRequest(name='bob', password='two'),
+                pb.AuthenticateRequest(name='bob', password='two'),
             ),
             Step('AuthEnable'),
             Step(
                 'Authenticate',
                 '',
-                E.AuthenticateRequest(name='root', password='one'),
+                pb.AuthenticateRequest(name='root', password='one'),
             ),
         ]
         for step in steps:
@@ -640,21 +646,21 @@ class Generator:
         if name == 'expire':
             return self.expiry()
         if name == 'LeaseGrant':
-            request = E.LeaseGrantRequest(
+            request = pb.LeaseGrantRequest(
                 TTL=rnd.choice([1000, 2000, 5000, 9000000000, 9000000001])
             )
             if self.chance(60):
                 request.ID = rnd.choice(NAMED_LEASES)
         elif name == 'LeaseRevoke':
-            request = E.LeaseRevokeRequest(ID=self.lease())
+            request = pb.LeaseRevokeRequest(ID=self.lease())
         elif name == 'LeaseTimeToLive':
-            request = E.LeaseTimeToLiveRequest(
+            request = pb.LeaseTimeToLiveRequest(
                 ID=self.lease(), keys=self.chance(60)
             )
         elif name == 'LeaseLeases':
-            request = E.LeaseLeasesRequest()
+            request = pb.LeaseLeasesRequest()
         else:
-            request = E.LeaseKeepAliveRequest(ID=self.lease())
+            request = pb.LeaseKeepAliveRequest(ID=self.lease())
         return Step(name, self.identity(root=80), request)
 
     def expiry(self):
@@ -663,27 +669,29 @@ class Generator:
         keys = self.rnd.sample(KEYS, 3)
         return (
             [
-                Step('LeaseRevoke', who, E.LeaseRevokeRequest(ID=77)),
+                Step('LeaseRevoke', who, pb.LeaseRevokeRequest(ID=77)),
                 # raised to the minimum, in which a slow machine might not come
                 # to an end with the rest
                 Step(
                     'LeaseGrant',
                     who,
-                    E.LeaseGrantRequest(
+                    pb.LeaseGrantRequest(
                         ID=77, TTL=self.rnd.choice([-1, 0, 1, 2])
                     ),
                 ),
-                Step('LeaseRevoke', who, E.LeaseRevokeRequest(ID=77)),
-                Step('LeaseGrant', who, E.LeaseGrantRequest(ID=77, TTL=5)),
+                Step('LeaseRevoke', who, pb.LeaseRevokeRequest(ID=77)),
+                Step('LeaseGrant', who, pb.LeaseGrantRequest(ID=77, TTL=5)),
             ]
             + [
-                Step('Put', who, E.PutRequest(key=key, lease=77))
+                Step('Put', who, pb.PutRequest(key=key, lease=77))
                 for key in keys
             ]
             + [
-                Step('Expired', who, E.LeaseTimeToLiveRequest(ID=77)),
+                Step('Expired', who, pb.LeaseTimeToLiveRequest(ID=77)),
                 Step(
-                    'Range', who, E.RangeRequest(key=b'\x00', range_end=b'\x00')
+                    'Range',
+                    who,
+                    pb.RangeRequest(key=b'\x00', range_end=b'\x00'),
                 ),
             ]
         )
@@ -699,8 +707,8 @@ class Generator:
             return Step(
                 'Watch',
                 '',
-                E.WatchRequest(
-                    cancel_request=E.WatchCancelRequest(watch_id=watch)
+                pb.WatchRequest(
+                    cancel_request=pb.WatchCancelRequest(watch_id=watch)
                 ),
                 stream,
             )
@@ -710,12 +718,12 @@ class Generator:
                 Step(
                     'Watch',
                     '',
-                    E.WatchRequest(progress_request=E.WatchProgressRequest()),
+                    pb.WatchRequest(progress_request=pb.WatchProgressRequest()),
                     rnd.choice(self.watches)[0],
                 ),
             ]
         key, end = self.range()
-        request = E.WatchCreateRequest(
+        request = pb.WatchCreateRequest(
             key=key,
             range_end=end,
             prev_kv=self.chance(40),
@@ -743,6 +751,6 @@ class Generator:
         return Step(
             'Watch',
             self.identity(),
-            E.WatchRequest(create_request=request),
+            pb.WatchRequest(create_request=request),
             stream,
         )

@@ -7,7 +7,7 @@ not only that the answers differ, but that they differ in this way.
 
 import os
 
-from sides import A, E
+from claviger import authpb, pb
 
 DENIED = ('PERMISSION_DENIED', 'etcdserver: permission denied')
 EMPTY_USER = ('INVALID_ARGUMENT', 'etcdserver: user name is empty')
@@ -87,11 +87,11 @@ def limit_unsorted(step, etcd, claviger, run):
 def _cut_before_sort(request, a, b):
     if not (
         request.limit > 0
-        and request.sort_order == E.RangeRequest.NONE
+        and request.sort_order == pb.RangeRequest.NONE
         and request.sort_target != 0
     ):
         return False
-    x, y = E.RangeResponse(), E.RangeResponse()
+    x, y = pb.RangeResponse(), pb.RangeResponse()
     x.CopyFrom(a)
     y.CopyFrom(b)
     del x.kvs[:]
@@ -210,7 +210,7 @@ def foreign_lease(step, etcd, claviger, run):
         run.pair.etcd,
         'LeaseTimeToLive',
         step.identity,
-        E.LeaseTimeToLiveRequest(ID=lease, keys=True),
+        pb.LeaseTimeToLiveRequest(ID=lease, keys=True),
     ).message.keys
     if step.method == 'LeaseLeases':
         return (
@@ -329,7 +329,11 @@ def root_role(step, etcd, claviger, run):
         return False
     return etcd.message.header == claviger.message.header and list(
         claviger.message.perm
-    ) == [A.Permission(permType=A.Permission.READWRITE, range_end=b'\x00')]
+    ) == [
+        authpb.Permission(
+            permType=authpb.Permission.READWRITE, range_end=b'\x00'
+        )
+    ]
 
 
 # ---- Txn, Compact ----

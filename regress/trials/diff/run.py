@@ -2,17 +2,17 @@
 
 import time
 
-from claviger import metric, wait_until
+from claviger import metric, pb, protos, wait_until
 
 import compare
 import rules
-from sides import METHODS, E, P, Pair, WatchStream
+from sides import METHODS, Pair, WatchStream
 from steps import Step
 
 # how long both are given for what they must do in the end: a busy machine needs
 # it
 PATIENCE = 30
-Event = P['mvccpb'].Event
+Event = protos['mvccpb'].Event
 PERMISSION = (
     'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
 )
@@ -81,7 +81,7 @@ class Run:
     def is_nobody(self, identity):
         """Does etcd itself, where it looks, take this for no user?"""
         answer = self.probe(
-            self.pair.etcd, 'Range', identity, E.RangeRequest(key=b'a')
+            self.pair.etcd, 'Range', identity, pb.RangeRequest(key=b'a')
         )
         return (answer.code, answer.text) in (rules.EMPTY_USER, rules.BAD_TOKEN)
 
@@ -200,7 +200,7 @@ class Run:
         if (
             number not in self.withdrawn
             and stream.snapshot()[1] == WITHDRAWN
-            and self.read_as(stream, E.WatchCreateRequest()).code
+            and self.read_as(stream, pb.WatchCreateRequest()).code
             == 'UNAUTHENTICATED'
         ):
             self.withdrawn.add(number)
@@ -276,7 +276,7 @@ class Run:
         """The answer to a Range of what is watched, with the stream's own
         token."""
         side = self.pair.claviger
-        read = E.RangeRequest(
+        read = pb.RangeRequest(
             key=request.key or b'\x00',
             range_end=request.range_end,
             count_only=True,
@@ -406,7 +406,7 @@ class Run:
             for side in self.pair.sides:
                 # after another response, the backend has counted its new
                 # watches
-                self.probe(side, 'Range', '', E.RangeRequest(key=b'a'))
+                self.probe(side, 'Range', '', pb.RangeRequest(key=b'a'))
                 if not wait_until(
                     lambda: metric(
                         side.server, 'etcd_debugging_mvcc_slow_watcher_total'
@@ -567,7 +567,7 @@ class Run:
         self.wait_caught_up()
         who = 'root' if self.auth else ''
         for step in [
-            Step('Range', who, E.RangeRequest(key=b'\x00', range_end=b'\x00')),
+            Step('Range', who, pb.RangeRequest(key=b'\x00', range_end=b'\x00')),
             Step('UserList', who),
             Step('RoleList', who),
         ]:

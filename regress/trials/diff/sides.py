@@ -5,7 +5,6 @@ from it that is the server's own choice (tokens, ids of leases), and its open
 watch streams.  Everything else in a history is the same for both.
 """
 
-import os
 import queue
 import shutil
 import subprocess
@@ -15,11 +14,8 @@ import time
 import grpc
 
 import claviger
+from claviger import pb
 from claviger.server import etcd
-
-P = claviger.load_protos()
-E = P['etcdserverpb']
-A = P['authpb']
 
 BAD_TOKEN = 'notAtokenNotAtok.1'
 ANONYMOUS, WRONG_TOKEN = '', '!'
@@ -31,8 +27,8 @@ DEADLINE = 60
 def _method(service, name, request=None, response=None):
     return (
         '/etcdserverpb.%s/%s' % (service, name),
-        getattr(E, request or name + 'Request'),
-        getattr(E, response or name + 'Response'),
+        getattr(pb, request or name + 'Request'),
+        getattr(pb, response or name + 'Response'),
     )
 
 
@@ -187,7 +183,7 @@ class Side:
             try:
                 # one that comes before there is a leader may get no answer
                 self.ask(
-                    'Range', ANONYMOUS, E.RangeRequest(key=b'a'), 1
+                    'Range', ANONYMOUS, pb.RangeRequest(key=b'a'), 1
                 ).result()
                 return
             except grpc.RpcError:
@@ -270,11 +266,12 @@ class Etcd(Side):
 
     def __init__(self, top):
         super().__init__('etcd')
-        self.server = etcd.EtcdServer(directory=top).launch()
+        self.server = etcd.Etcd().launch()
         self.endpoint = self.server.endpoint
 
     def stop_server(self):
         self.server.kill9()
+        shutil.rmtree(self.server.dir, ignore_errors=True)
 
 
 class Claviger(Side):
@@ -319,7 +316,7 @@ class Pair:
 
 def versions():
     own = subprocess.run(
-        [os.path.join(claviger.BINDIR, 'claviger'), '--version'],
+        [claviger.program('claviger'), '--version'],
         capture_output=True,
         text=True,
     ).stdout.split('\n')[2]

@@ -16,11 +16,13 @@ import json
 
 from google.protobuf import text_format
 
-from sides import METHODS, E
+from claviger import pb
+
+from sides import METHODS
 
 REQUESTS = {name: request for name, (_, request, _) in METHODS.items()}
-REQUESTS['Settle'] = E.StatusRequest
-REQUESTS['Expired'] = E.LeaseTimeToLiveRequest
+REQUESTS['Settle'] = pb.StatusRequest
+REQUESTS['Expired'] = pb.LeaseTimeToLiveRequest
 
 
 class Step:

@@ -5,7 +5,6 @@ firewall, while the cluster loses its quorum.
 
 With etcd, they keep all their leases and watches.
 """
-import os
 import tempfile
 
 import claviger
@@ -19,7 +18,7 @@ if scenario.is_possible(TAP):
     hosts.enter_namespaces()
     hosts.start_firewall(scenario.FIREWALL_IDLE_SECONDS)
     cluster = scenario.Deployment(
-        os.path.join(claviger.BINDIR, 'claviger'), scenario.Member.DEFAULTS
+        claviger.program('claviger'), claviger.Server.MEMBER_DEFAULTS
     )
     log = tempfile.NamedTemporaryFile('r')
     application = scenario.Application(

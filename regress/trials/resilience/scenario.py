@@ -15,10 +15,10 @@ import sys
 import time
 
 import claviger
+from claviger import Server
 from claviger.faults import hosts
 from claviger.harness import privileges
 from claviger.server import etcd
-from claviger.server.cluster import Member
 from claviger.workload import goclient, patronis
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -44,11 +44,11 @@ SCENARIOS = {}
 # ---- the servers ----
 
 
-class SecuredMember(Member):
+class SecuredMember(Server):
     """A member of either server, with TLS, a slow disk, and otherwise default
     settings."""
 
-    DEFAULTS = ['--client-cert-auth', '--auto-compaction-retention=8h']
+    MEMBER_DEFAULTS = ['--client-cert-auth', '--auto-compaction-retention=8h']
 
     def program(self):
         return self.cluster.program
@@ -64,7 +64,7 @@ class SecuredMember(Member):
     def state(self):
         """Ready means that the member serves a read, as for
         `etcdctl endpoint health`."""
-        self._client = None  # the firewall may have forgotten the connection
+        self.disconnect()  # the firewall may have forgotten the connection
         return (
             None
             if claviger.error_of(lambda: self.get('health', timeout=5))
@@ -215,12 +215,12 @@ class Patroni:
     def _state(self):
         """For each measure, a value that changes when it happens.  Patroni
         demotes a primary by restarting it."""
-        keys = self.cluster[2].call('KV/Range', key=b'/service/demo/leader').kvs
+        keys = self.cluster[2].range(b'/service/demo/leader').kvs
         return {
             'leader key lost': [key.create_revision for key in keys],
             'primary demoted': self.members[0].postmaster(),
             'primary moved': 'promoted self to leader'
-            in claviger.log_since(self.members[1], 0),
+            in self.members[1].log_since(0),
         }
 
     def end(self):

@@ -14,9 +14,14 @@ import time
 
 os.environ['ENCRYPT_AT_REST'] = '1'
 import claviger
-from claviger import metric, wait_until
-from claviger.client.rpc import call, op_put, token_of
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger import (
+    ROOT_PASSWORD,
+    Cluster,
+    metric,
+    op_put,
+    token_of,
+    wait_until,
+)
 
 TAP = claviger.Tap()
 PUTS_PER_SECOND = 500
@@ -137,8 +142,7 @@ def main():
     backup = save_snapshot(slow_link(source.port, size / options.seconds), file)
     assert wait_until(
         lambda: re.search(
-            'snapshot at revision .* begins',
-            claviger.log_since(source, position),
+            'snapshot at revision .* begins', source.log_since(position)
         ),
         60,
     )
@@ -182,21 +186,14 @@ def main():
     if is_saved:
         restored = claviger.Server(['--memory-limit=' + options.memory])
         subprocess.run(
-            [
-                os.path.join(claviger.BINDIR, 'clav_restore'),
-                file,
-                '-D',
-                restored.data,
-            ],
+            [claviger.program('clav_restore'), file, '-D', restored.data],
             check=True,
             stdout=subprocess.DEVNULL,
         )
         client = claviger.Client(
             restored.start(600), token=token_of(restored, 'root', ROOT_PASSWORD)
         )
-        got = call(
-            client, 'Maintenance/HashKV', revision=wanted.header.revision
-        )
+        got = client.call('Maintenance/HashKV', revision=wanted.header.revision)
         TAP.equal(
             (got.hash, got.header.revision),
             (wanted.hash, wanted.header.revision),

@@ -144,7 +144,7 @@ def run(command, authority, options):
 
 
 def main():
-    ours = os.path.join(claviger.BINDIR, 'claviger')
+    ours = claviger.program('claviger')
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
         'servers',

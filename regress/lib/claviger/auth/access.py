@@ -1,207 +1,51 @@
-"""For tests of logins and permissions in a cluster: members with a console, a
-clock of their own, and apply on hold."""
+"""For tests of logins and permissions: users, the outcomes of their requests,
+and members that lag behind."""
 
 import concurrent.futures
 import contextlib
 import email.utils
 import hashlib
-import json
-import os
 import re
-import struct
+import string
 import time
 import urllib.request
 
 import grpc
 
 import claviger
-from claviger.client import console, rpc, watch
-from claviger.faults import injection
-from claviger.server import cluster
+from claviger.client import console
 
 BAD_TOKEN = 'invalid auth token'
 BAD_LOGIN = 'authentication failed, invalid user ID or password'
 DENIED = 'permission denied'
 NO_USER = 'user name is empty'
 NO_LEADER = 'no leader'
-HOLD = ('apply-before-batch', 'hold')
 # For the first call on a new channel: gRPC connects again if its first attempt
 # fails.
 PATIENT = dict(wait_for_ready=True, timeout=60 * claviger.SLOW)
 
 
-class Member(cluster.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.console_path = os.path.join(self.dir, '.s.PGSQL.5432')
-        self.args += ['--listen-console=unix://' + self.console_path]
-        self.points = injection.Points([HOLD])
-        self.env.update(self.points.env())
-
-    def set_clock(self, seconds):
-        """The first call comes before the start."""
-        path = os.path.join(self.dir, 'clock')
-        with open(path, 'r+b' if os.path.exists(path) else 'wb') as file:
-            file.write(struct.pack('=q', seconds))
-        self.env.update(LD_PRELOAD=claviger.CLOCKJUMP, CLOCKJUMP_CONTROL=path)
-
-    def has_clock(self, seconds):
-        """Is the time that the member goes by so far ahead, give or take two
-        seconds?"""
-        before = time.time()
-        with urllib.request.urlopen(
-            self.url + '/version', timeout=60 * claviger.SLOW
-        ) as response:
-            shown = email.utils.parsedate_to_datetime(
-                response.headers['Date']
-            ).timestamp()
-        return before - 3 <= shown - seconds <= time.time() + 2
-
-    def wait_clock(self, seconds):
-        self.cluster.wait(
-            lambda: self.has_clock(seconds), 'the clock of ' + self.name
-        )
-
-    def console(self, user='root', password=cluster.ROOT_PASSWORD):
-        return console.Client(self, user, password, self.console_path)
-
-    def ask(self, statement, **login):
-        """The rows, or the text of the error."""
-        client = self.console(**login)
-        try:
-            return client.ask(statement)
-        except console.Refused as refused:
-            return str(refused)
-        finally:
-            client.close()
-
-    def clavsql(self, *arguments, user='root', password=cluster.ROOT_PASSWORD):
-        """(exit status, output)"""
-        return claviger.run(
-            os.path.join(claviger.BINDIR, 'clavsql'),
-            '-h',
-            self.dir,
-            '-p',
-            '5432',
-            '-U',
-            user,
-            *arguments,
-            env=dict(os.environ, CLAVIGER_PASSWORD=password),
-        )
-
-    def revoke(self, token):
-        self.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
-
-    def watch(self, token, key='k'):
-        stream = watch.Stream(claviger.Client(self, token=token or None))
-        stream.send(create_request=rpc.pb.WatchCreateRequest(key=key.encode()))
-        claviger.wait_until(
-            lambda: stream.is_over.is_set() or not stream.answers.empty(), 60
-        )
-        if stream.error:
-            raise stream.error
-        reason = stream.get().cancel_reason
-        if reason:
-            stream.close()
-            raise Refusal(reason)
-        return stream
-
-    def snapshot(self, token):
-        return b''.join(self._snapshot_answers(token))
-
-    def _snapshot_answers(self, token):
-        stub = claviger.Client(self).channel.unary_stream(
-            '/etcdserverpb.Maintenance/Snapshot'
-        )
-        return list(
-            stub(b'', metadata=[('token', token)] if token else [], **PATIENT)
-        )
-
-    def save(self, token):
-        """Write a snapshot into the member's directory, and return its path."""
-        path = os.path.join(self.dir, 'saved.db')
-        with open(path, 'wb') as file:
-            for answer in self._snapshot_answers(token):
-                file.write(rpc.pb.SnapshotResponse.FromString(answer).blob)
-        return path
-
-    def restore(self, path):
-        """Fill the empty directory from a snapshot."""
-        status, output = claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_restore'),
-            path,
-            '-D',
-            self.data,
-            '--name',
-            self.name,
-            '--initial-advertise-peer-urls',
-            self.peer_url,
-            '--initial-cluster',
-            self.cluster.initial_cluster(),
-        )
-        if status != 0:
-            raise RuntimeError(output)
-        return self
-
-    def keep_alive(self, token, lease):
-        stub = claviger.Client(self).channel.stream_stream(
-            '/etcdserverpb.Lease/LeaseKeepAlive'
-        )
-        (answer,) = stub(
-            iter([rpc.pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()]),
-            metadata=[('token', token)] if token else [],
-            **PATIENT,
-        )
-        if rpc.pb.LeaseKeepAliveResponse.FromString(answer).TTL <= 0:
-            raise Refusal('no such lease')
-
-    @contextlib.contextmanager
-    def lagging(self):
-        """The member applies nothing until the block calls ask(requests), which
-        returns their outcomes by name."""
-        self.get('k')
-        held = self.points.arm(*HOLD)
-
-        def ask(requests):
-            observer = next(
-                member
-                for member in self.cluster.running()
-                if member is not self
-            ).console()
-            with (
-                contextlib.closing(observer),
-                concurrent.futures.ThreadPoolExecutor(len(requests)) as pool,
-            ):
-                futures = {
-                    name: pool.submit(outcome, request)
-                    for name, request in requests.items()
-                }
-
-                def have_arrived():
-                    """Is each request either answered or waiting in the server?"""
-                    nanswered = sum(
-                        future.done() for future in futures.values()
-                    )
-                    rows = observer.ask(
-                        "SELECT streams FROM sessions WHERE member = '%s' AND wait <> 'client'"
-                        % self
-                    )
-                    return nanswered + sum(
-                        max(int(streams), 1) for streams, in rows
-                    ) >= len(requests)
-
-                self.cluster.wait(have_arrived, 'the requests')
-                self.points.disarm(held)
-            return {name: future.result() for name, future in futures.items()}
-
-        try:
-            yield ask
-        finally:
-            self.points.disarm(held)
-
-
 class Refusal(Exception):
     pass
+
+
+def has_clock(member, seconds):
+    """Is the time that the member goes by so far ahead, give or take two
+    seconds?"""
+    before = time.time()
+    with urllib.request.urlopen(
+        member.url + '/version', timeout=60 * claviger.SLOW
+    ) as response:
+        shown = email.utils.parsedate_to_datetime(
+            response.headers['Date']
+        ).timestamp()
+    return before - 3 <= shown - seconds <= time.time() + 2
+
+
+def wait_clock(member, seconds):
+    member.cluster.wait(
+        lambda: has_clock(member, seconds), 'the clock of ' + member.name
+    )
 
 
 def set_clocks(members, seconds):
@@ -211,7 +55,7 @@ def set_clocks(members, seconds):
         member.set_clock(seconds)
     for member in members:
         if member.is_running():
-            member.wait_clock(seconds)
+            wait_clock(member, seconds)
 
 
 def clock_offsets(member):
@@ -251,7 +95,7 @@ def replace_from_snapshot(members):
     snapshot.  Returns (member, snapshot file)."""
     path = members[0].save(None)
     members.kill9()
-    return cluster.Cluster(1, kind=Member)[0].restore(path).start(), path
+    return claviger.Cluster(1, console=True)[0].restore(path).start(), path
 
 
 def fingerprint(token):
@@ -297,13 +141,99 @@ def told(stream):
     return answer.events[0].kv.value.decode() if answer.events else told(stream)
 
 
-def audit_events(path, **members):
-    """The events with these members in a file of the module audit_log, as soon
-    as there is one."""
+def revoke_token(member, token):
+    member.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
 
-    def find():
-        with open(path) as file:
-            events = [json.loads(line) for line in file if line.endswith('\n')]
-        return [event for event in events if members.items() <= event.items()]
 
-    return claviger.wait_until(find)
+def open_watch(member, token, key='k'):
+    """A Stream that watches the key.  Raises an error that outcome()
+    understands if the watch is refused."""
+    stream = claviger.Stream(claviger.Client(member, token=token or None))
+    stream.send(create_request=claviger.pb.WatchCreateRequest(key=key.encode()))
+    claviger.wait_until(
+        lambda: stream.is_over.is_set() or not stream.answers.empty(), 60
+    )
+    if stream.error:
+        raise stream.error
+    reason = stream.get().cancel_reason
+    if reason:
+        stream.close()
+        raise Refusal(reason)
+    return stream
+
+
+def renew(member, token, lease):
+    """Send one keepalive on a new connection.  Raises an error that outcome()
+    understands if it is refused."""
+    client = claviger.Client(member, token=token or None)
+    (response,) = client.stub('Lease/LeaseKeepAlive')(
+        iter([claviger.pb.LeaseKeepAliveRequest(ID=lease)]),
+        metadata=client.metadata(),
+        **PATIENT,
+    )
+    if response.TTL <= 0:
+        raise Refusal('no such lease')
+
+
+@contextlib.contextmanager
+def lagging(member):
+    """The member applies nothing until the block calls ask(requests), which
+    returns their outcomes by name.
+
+    The member needs the options console and points=[HOLD].
+    """
+    member.get('k')
+    held = member.points.arm(*claviger.HOLD)
+
+    def ask(requests):
+        observer = next(
+            other for other in member.cluster.running() if other is not member
+        ).console()
+        with (
+            contextlib.closing(observer),
+            concurrent.futures.ThreadPoolExecutor(len(requests)) as pool,
+        ):
+            futures = {
+                name: pool.submit(outcome, request)
+                for name, request in requests.items()
+            }
+
+            def have_arrived():
+                """Is each request either answered or waiting in the server?"""
+                nanswered = sum(future.done() for future in futures.values())
+                rows = observer.ask(
+                    "SELECT streams FROM sessions WHERE member = '%s' AND wait <> 'client'"
+                    % member
+                )
+                return nanswered + sum(
+                    max(int(streams), 1) for streams, in rows
+                ) >= len(requests)
+
+            member.cluster.wait(have_arrived, 'the requests')
+            member.points.disarm(held)
+        return {name: future.result() for name, future in futures.items()}
+
+    try:
+        yield ask
+    finally:
+        member.points.disarm(held)
+
+
+def identity_map(*reserved):
+    """The map "same" for a module's rule.  It changes no name, and permits
+    these predefined roles."""
+    return 'same /^(.*)$ \\1\nsame group:/^(.*)$ +\\1\n' + ''.join(
+        'same group:%s +%s\n' % (role, role) for role in reserved
+    )
+
+
+def made_up_token(index):
+    """A well-formed simple token that no server has issued
+    (src/include/authn/token_simple.h)."""
+    alphabet = string.ascii_uppercase + string.ascii_lowercase + string.digits
+    secret = 'A' * 19
+    checksum = ''.join(
+        alphabet[byte % len(alphabet)]
+        for byte in hashlib.sha256(secret.encode()).digest()[:3]
+    )
+    return '%s%s.i%d' % (secret, checksum, index)

@@ -249,3 +249,14 @@ class Authority:
         )
         if done.returncode != 0:
             raise RuntimeError('%s:\n%s' % (' '.join(done.args), done.stdout))
+
+
+def make_certificates(directory, *clients):
+    """A CA, the server's certificate and clients' by their CN; returns the CA's
+    file.  "NAME|cn|CN|san|SAN" gives the files of a client another name than
+    its certificate."""
+    authority = Authority(directory)
+    for client in ('server', *clients):
+        name, *options = client.split('|')
+        authority.issue(name, **dict(zip(options[::2], options[1::2])))
+    return authority.ca

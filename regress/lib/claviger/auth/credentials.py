@@ -24,10 +24,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 import claviger
+from claviger import Cluster, path, write
 from claviger.auth import access, webservice
 from claviger.client import web
-from claviger.harness.scratch import path, write
-from claviger.server.cluster import Cluster
 
 # The user of a GUEST_TOKEN is not stored; the module supplies the roles.  HBA
 # rules find the kind in the user's name.
@@ -79,23 +78,17 @@ def private_pem(key):
     )
 
 
-class Member(access.Member):
+def add_tls_listeners(member):
     """Clients connect to tls_port and to the console.  On the port without TLS
     everybody is root."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.tls_port, self.console_port, self.web_port = (
-            claviger.free_port() for _ in range(3)
-        )
-        self.args += [
-            '--listen-client-urls=%s,https://127.0.0.1:%d'
-            % (self.url, self.tls_port),
-            '--listen-console=unix://%s,postgresqls://127.0.0.1:%d'
-            % (self.console_path, self.console_port),
-            '--listen-web=https://127.0.0.1:%d' % self.web_port,
-        ]
-        self.set_clock(0)
+    member.tls_port = claviger.free_port()
+    member.args += [
+        '--listen-client-urls=%s,https://127.0.0.1:%d'
+        % (member.url, member.tls_port),
+        '--listen-console=unix://%s,postgresqls://127.0.0.1:%d'
+        % (member.socket_path, member.console_port),
+        '--listen-web=https://127.0.0.1:%d' % member.web_port,
+    ]
 
 
 class Site:
@@ -128,7 +121,7 @@ class Site:
             '--client-cert-optional',
             '--ident-file='
             + write(
-                'ident', claviger.identity_map('clav_console', 'clav_snapshot')
+                'ident', access.identity_map('clav_console', 'clav_snapshot')
             ),
             '--hba-file=' + path('hba'),
             '--token-max-per-user=%d' % TOKENS_PER_USER,
@@ -151,7 +144,11 @@ class Site:
                     'deny write prefix /denied/ for all unless user root\n',
                 )
             )
-        self.cluster = Cluster(3, kind=Member, args=args)
+        self.cluster = Cluster(
+            3, args, console=True, web=True, clock=0, points=[claviger.HOLD]
+        )
+        for member in self.cluster:
+            add_tls_listeners(member)
         self._write_files()
         self._start()
         self.sql("CREATE USER root PASSWORD 'root' IN ROLE root")
@@ -272,11 +269,10 @@ class Site:
             member.process.send_signal(signal.SIGHUP)
             found = claviger.wait_until(
                 lambda: re.search(
-                    'settings (not )?reloaded.*',
-                    claviger.log_since(member, position),
+                    'settings (not )?reloaded.*', member.log_since(position)
                 )
             )
-            assert found and not found[1], claviger.log_since(member, position)
+            assert found and not found[1], member.log_since(position)
 
     def now(self):
         return time.time() + self.offset_s

@@ -5,8 +5,8 @@ The members need a console.
 """
 
 import claviger
+from claviger import ROOT_PASSWORD
 from claviger.client import console
-from claviger.server.cluster import ROOT_PASSWORD
 
 # what a careful person would grant, beside the user's own role
 GRANTS = {

@@ -8,25 +8,23 @@ import grpc
 
 import claviger
 from claviger.client import console, httpconn
-from claviger.client.rpc import call
 
 
-class Server(console.Server):
-    """Has both consoles, and the user root with the password "root"."""
+def start_server(args=()):
+    """A running server with both consoles, and the user root with the password
+    "root"."""
+    server = claviger.Server(
+        [*claviger.CHEAP_LOGINS, *args], console=True, web=True
+    ).start()
+    console.Client(server).ask(
+        "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"
+    )
+    return server
 
-    def __init__(self, args=()):
-        self.web_port = claviger.free_port()
-        super().__init__(
-            ['--listen-web=http://127.0.0.1:%d' % self.web_port, *args]
-        )
-        self.start()
-        console.Client(self).ask(
-            "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"
-        )
 
-    def set_rules(self, text):
-        """Use these HBA rules for all users but root."""
-        claviger.reload(self, hba='host root all password\n' + text)
+def set_rules(server, text):
+    """Use these HBA rules for all users but root."""
+    claviger.reload(server, hba='host root all password\n' + text)
 
 
 def post(port, path, body, **fields):
@@ -48,7 +46,7 @@ def over_grpc(server, method, token=None, **fields):
     """None, or the text of the error."""
     client = claviger.Client(server, token=token)
     try:
-        call(client, method, **fields)
+        client.call(method, **fields)
     except grpc.RpcError as error:
         return error.details()
     finally:

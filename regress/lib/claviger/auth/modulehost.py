@@ -9,7 +9,6 @@ import os
 import socket
 import struct
 import subprocess
-import tempfile
 import time
 
 import claviger
@@ -44,7 +43,7 @@ SILENT_DNS = {
 def try_module(name, options, *command, secret=''):
     """The completed process, with .stdout and .stderr."""
     return subprocess.run(
-        [os.path.join(claviger.BINDIR, 'clav_module'), name]
+        [claviger.program('clav_module'), name]
         + ['%s=%s' % each for each in options.items()]
         + list(command),
         input=secret + '\n',
@@ -122,35 +121,13 @@ class Report:
         return '%s%r' % (type(self).__name__, vars(self))
 
 
-class Clock:
-    """The time of the modules that are started with it.  It runs normally, and
-    a test can move it forward, so timers can be long and nobody has to wait for
-    them."""
-
-    def __init__(self):
-        self.offset = 0
-        self.file = tempfile.NamedTemporaryFile(prefix='clock-')
-        self.env = {
-            **claviger.SANITIZER_ENV,
-            **os.environ,
-            'CLOCKJUMP_CONTROL': self.file.name,
-            'CLOCKJUMP_BOOTTIME': '1',
-            'LD_PRELOAD': claviger.CLOCKJUMP,
-        }
-        self.advance(0)
-
-    def advance(self, seconds):
-        self.offset += seconds
-        os.pwrite(self.file.fileno(), struct.pack('=q', self.offset), 0)
-
-    def time(self):
-        """Like time.time()."""
-        return time.time() + self.offset
-
-
 class Module:
     """A process of the module.  .log, .counts and .rechecks collect what it
-    reports besides answers."""
+    reports besides answers.
+
+    With a Clock(moves_boottime=True), timers can be long, and a test advances
+    the clock instead of waiting.
+    """
 
     def __init__(self, name, clock=None, env=None, **options):
         self.log = ''
@@ -161,13 +138,17 @@ class Module:
         )
         self.process = subprocess.Popen(
             [
-                os.path.join(claviger.BINDIR, 'clav_module'),
+                claviger.program('clav_module'),
                 '--serve',
                 str(other.fileno()),
                 name,
             ],
             pass_fds=[other.fileno()],
-            env=clock.env if clock else env,
+            env=(
+                {**claviger.SANITIZER_ENV, **os.environ, **clock.env}
+                if clock
+                else env
+            ),
         )
         other.close()
         settings = b''.join(

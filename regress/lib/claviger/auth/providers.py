@@ -17,10 +17,9 @@ import time
 import urllib.parse
 
 import claviger
+from claviger import path, write
 from claviger.auth import certs, webservice
 from claviger.auth.jwts import SigningKey
-from claviger.client.rpc import auth
-from claviger.harness.scratch import path, write
 
 HOSTS = [
     'kv.example.org',
@@ -179,15 +178,15 @@ class Issuer(Source):
         )
 
     def log_in(self, client):
-        return auth(
-            client, 'Authenticate', name='token', password=self.token()
+        return client.call(
+            'Auth/Authenticate', name='token', password=self.token()
         ).token
 
     def provoke(self, client):
         forged = SigningKey().sign(
             dict(self.claims, exp=int(time.time()) + 7200)
         )
-        auth(client, 'Authenticate', name='token', password=forged)
+        client.call('Auth/Authenticate', name='token', password=forged)
 
     def rotate(self):
         """This also withdraws an older key, which makes the server check its
@@ -269,8 +268,8 @@ directory {path('ldap')}
         self.rotate()
 
     def log_in(self, client):
-        return auth(
-            client, 'Authenticate', name='alice', password=PASSWORD
+        return client.call(
+            'Auth/Authenticate', name='alice', password=PASSWORD
         ).token
 
     def rotate(self):

@@ -12,13 +12,13 @@ import urllib.parse
 import urllib.request
 
 import claviger
+from claviger import path, write
 from claviger.auth import providers
 from claviger.auth.certs import openssl
 from claviger.auth.providers import AUDIENCE, CLUSTER_ISSUER, PASSWORD, Daemon
 from claviger.client.browser import Browser
 from claviger.deployment import document
 from claviger.harness import conda
-from claviger.harness.scratch import path, write
 from claviger.workload import apiserver
 
 KEYCLOAK_VERSION = '26.7.0'

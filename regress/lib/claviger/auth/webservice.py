@@ -9,8 +9,8 @@ import ssl
 import threading
 
 import claviger
+from claviger import path
 from claviger.auth.certs import openssl
-from claviger.harness.scratch import path
 
 
 def make_certificate(name, subject, *options):

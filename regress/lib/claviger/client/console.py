@@ -4,68 +4,18 @@ import os
 import re
 import socket
 import struct
-import subprocess
 import threading
 
-import claviger
+from claviger.harness.environment import SLOW, TOP
 
-SETUP = os.path.join(claviger.TOP, 'regress', 'data', 'console', 'setup.sql')
+SETUP = os.path.join(TOP, 'regress', 'data', 'console', 'setup.sql')
 SSL_REQUEST = struct.pack('!IHH', 8, 1234, 5679)
 
 
-class Server(claviger.Server):
-    """A server whose console listens on a port of its own, and on a Unix socket
-    in its directory."""
-
-    def __init__(self, args=(), **more):
-        self.console_port = claviger.free_port()
-        super().__init__(claviger.CHEAP_LOGINS + list(args), **more)
-        self.socket_path = os.path.join(
-            self.dir, '.s.PGSQL.%d' % self.console_port
-        )
-        self.args += [
-            '--listen-console',
-            'postgresql://127.0.0.1:%d,unix://%s'
-            % (self.console_port, self.socket_path),
-        ]
-
-    def set_up(self):
-        """Users, and authentication is on."""
-        return self.psql('\\i %s' % SETUP, '-q', host=self.dir)
-
-    def psql(self, text, *options, **more):
-        """What psql prints for the statements, errors included."""
-        return self.begin_psql(*options, **more).communicate(
-            text, timeout=60 * claviger.SLOW
-        )[0]
-
-    def begin_psql(
-        self,
-        *options,
-        host='127.0.0.1',
-        port=None,
-        user='root',
-        password=None,
-        settings='sslmode=disable',
-    ):
-        """psql that reads statements from its standard input.  The default
-        password is the user's name."""
-        conninfo = 'host=%s port=%d user=%s dbname=claviger %s' % (
-            host,
-            port or self.console_port,
-            user,
-            settings,
-        )
-        return subprocess.Popen(
-            ['psql', '-X', *options, conninfo],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            cwd=self.dir,
-            start_new_session=True,  # no terminal to ask for passwords
-            env=dict(os.environ, PGPASSWORD=password or user, LC_ALL='C.UTF-8'),
-        )
+def set_up(server):
+    """Create the users of setup.sql, and enable authentication.  Returns the
+    output of psql."""
+    return server.psql('\\i %s' % SETUP, '-q', host=server.dir)
 
 
 class ExtendedProtocol:
@@ -217,7 +167,7 @@ class Client:
         **parameters,
     ):
         self.socket = connect(server, path)
-        self.socket.settimeout(60 * claviger.SLOW)
+        self.socket.settimeout(60 * SLOW)
         if tls:  # an SSLContext
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.socket.sendall(SSL_REQUEST)

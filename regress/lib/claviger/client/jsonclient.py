@@ -15,6 +15,7 @@ import grpc
 from google.protobuf import json_format
 
 import claviger
+from claviger.client.rpc import Calls, message_of, rpc_of
 
 # the HTTP status of each gRPC code (doc/reference/etcd-api.md 11)
 HTTP_STATUS = [
@@ -133,7 +134,7 @@ def post(connection, path, body, token=None):
     return status, json.loads(data)
 
 
-class JsonClient:
+class JsonClient(Calls):
     ROUTES = routes()
 
     def __init__(self, server, ca=None, cert=None, key=None, token=None):
@@ -176,10 +177,13 @@ class JsonClient:
         )
         return status, headers, data.decode()
 
-    def call(self, method, request, response_class, timeout=60, metadata=()):
-        status, headers, data = self.post(method, [request])
+    def call(self, method, request=None, *, timeout=60, **fields):
+        rpc = rpc_of(method)
+        status, headers, data = self.post(
+            rpc.path, [message_of(rpc, request, fields)]
+        )
         if status == 200:
-            return json_format.Parse(data, response_class())
+            return json_format.Parse(data, rpc.response())
         body = json.loads(data)
         if isinstance(body['error'], dict):  # of a stream
             raise JsonError(
@@ -195,8 +199,11 @@ class JsonClient:
         ), headers.items()
         raise JsonError(CODES[body['code']], body['message'])
 
-    def stream(self, method, request, response_class, timeout=60):
-        status, headers, data = self.post(method, [request])
+    def stream(self, method, request=None, *, timeout=60, **fields):
+        rpc = rpc_of(method)
+        status, headers, data = self.post(
+            rpc.path, [message_of(rpc, request, fields)]
+        )
         answers = []
         for line in data.splitlines():
             body = json.loads(line)
@@ -210,20 +217,20 @@ class JsonClient:
                 raise JsonError(CODES[error['code']], error['message'])
             assert set(body) == {'result'}, line
             answers.append(
-                json_format.ParseDict(body['result'], response_class())
+                json_format.ParseDict(body['result'], rpc.response())
             )
         assert status == 200, (status, data)
         return answers
 
-    def first(self, method, request, response_class, is_bidi, timeout=60):
+    def first(self, method, request=None, *, timeout=60, **fields):
         """The first answer of a stream that goes on for ever; the connection
         ends with it."""
         self.n += 1
-        http = self.connection.open()
+        rpc, http = rpc_of(method), self.connection.open()
         http.request(
             'POST',
-            self.ROUTES[method][0],
-            json_format.MessageToJson(request),
+            self.ROUTES[rpc.path][0],
+            json_format.MessageToJson(message_of(rpc, request, fields)),
             self.headers(),
         )
         line = http.getresponse().readline()
@@ -233,7 +240,7 @@ class JsonClient:
             raise JsonError(
                 CODES[body['error']['code']], body['error']['message']
             )
-        return json_format.ParseDict(body['result'], response_class())
+        return json_format.ParseDict(body['result'], rpc.response())
 
     def close(self):
         self.connection.close()

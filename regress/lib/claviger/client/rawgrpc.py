@@ -4,9 +4,6 @@ control over flow and connections.
 It never reconnects and never repeats a call, so a test sees every error.
 """
 
-import collections
-import os
-import re
 import socket
 import struct
 
@@ -30,44 +27,12 @@ from claviger.client.rawhttp2 import (
     request_head,
     setting,
 )
-from claviger.client.rpc import protos
+from claviger.client.rpc import RPCS
 
 INITIAL_WINDOW_SIZE = 4
 WIDE_OPEN = struct.pack('>I', 1 << 30)
 CLOSED = 'the server has closed the connection'
 SILENT = 'neither a response nor an error'
-Rpc = collections.namedtuple('Rpc', 'kind flags request response')
-
-
-def read_rpclist():
-    """The rows of rpclist.h by path, with the classes of their messages."""
-
-    def letters(name):
-        return re.sub('[._]|descriptor$', '', name).lower()
-
-    classes = {
-        letters(kind.full_name): getattr(module, name)
-        for module in protos.values()
-        for name, kind in module.DESCRIPTOR.message_types_by_name.items()
-    }
-    with open(
-        os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')
-    ) as file:
-        rows = [
-            [column.strip(' \n\t"') for column in row.split(',')]
-            for row in re.findall(r'^RPC\(([^)]*)', file.read(), re.M)
-        ]
-    return {
-        service
-        + '/'
-        + method: Rpc(
-            kind, flags, classes[letters(request)], classes[letters(response)]
-        )
-        for _, service, method, kind, flags, request, response, _ in rows
-    }
-
-
-RPCS = read_rpclist()
 
 
 class Failed(Exception):

@@ -1,11 +1,10 @@
-"""The web console for tests: its two calls, and members that have it."""
+"""The web console for tests: a client for its two calls."""
 
 import http.client
 import json
 import ssl
 
 import claviger
-from claviger.server import cluster
 
 
 class Refused(Exception):
@@ -92,20 +91,3 @@ class Client:
 
     def close(self):
         self.connection.close()
-
-
-class Member(cluster.Member):
-    """A member with both consoles, for console.Client(member) and
-    Client(member.web_port)."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.console_port, self.web_port = (
-            claviger.free_port(),
-            claviger.free_port(),
-        )
-        self.web_url = 'http://127.0.0.1:%d' % self.web_port
-        self.args += [
-            '--listen-console=postgresql://127.0.0.1:%d' % self.console_port,
-            '--listen-web=' + self.web_url,
-        ]

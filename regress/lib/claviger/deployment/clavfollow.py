@@ -13,9 +13,10 @@ import threading
 import grpc
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster
 from claviger.deployment import migration
 from claviger.deployment.migration import ALL
-from claviger.server.cluster import ROOT_PASSWORD, Cluster, EtcdMember
+from claviger.server.etcd import Etcd
 
 # how each cluster refuses a write while the other may accept it
 FENCED, FOLLOWING = 'corrupt cluster', 'has not been promoted'
@@ -33,7 +34,7 @@ class Tool(subprocess.Popen):
         )
         with open(self.path, 'w') as log:
             super().__init__(
-                [os.path.join(claviger.BINDIR, 'clav_follow'), *arguments],
+                [claviger.program('clav_follow'), *arguments],
                 stdout=log,
                 stderr=log,
                 env=dict(os.environ, CLAVIGER_INJECT=inject),
@@ -86,7 +87,7 @@ class Pair:
         self.old = Cluster(
             size,
             ['--heartbeat-interval=10', '--election-timeout=100'] * (size == 1),
-            kind=EtcdMember,
+            kind=Etcd,
         )
         self.new = Cluster(size, args)
         for cluster in self.old, self.new:
@@ -145,7 +146,7 @@ def accepts_writes(cluster, refusal):
 
     def answer():
         error = claviger.error_of(
-            lambda: cluster.running()[0].call('KV/DeleteRange', key=b'absent')
+            lambda: cluster.running()[0].delete(b'absent')
         )
         return 'yes' if error is None else 'no' if refusal in error[1] else None
 
@@ -156,11 +157,7 @@ def accepts_writes(cluster, refusal):
 
 
 def revision(cluster):
-    return (
-        cluster.leader()
-        .call('KV/Range', key=b'x', serializable=True)
-        .header.revision
-    )
+    return cluster.leader().range(b'x', serializable=True).header.revision
 
 
 def keys(cluster):

@@ -68,13 +68,13 @@ def use_own_network(tap, own_mounts=False):
     options = ['--mount'] * own_mounts + ['--map-root-user'] * (
         os.geteuid() != 0
     )
-    if sys.argv[-1] == 'inside':
+    if 'TEST_HAS_OWN_NETWORK' in os.environ:
         subprocess.run('ip link set lo up'.split(), check=True)
     elif privileges.may_create_network(tap, 'the whole test', *options):
-        sys.exit(
-            subprocess.run(
-                ['unshare', '--net', *options, sys.argv[0], 'inside']
-            ).returncode
+        os.execvpe(
+            'unshare',
+            ['unshare', '--net', *options, *sys.orig_argv],
+            dict(os.environ, TEST_HAS_OWN_NETWORK='1'),
         )
     else:
         tap.done()
@@ -85,14 +85,14 @@ class Shell:
     the servers that commands leave."""
 
     def __init__(self, **env):
-        self.dir = tempfile.mkdtemp(prefix='shell-', dir=claviger._tmp)
+        self.dir = tempfile.mkdtemp(prefix='shell-', dir=claviger.TMP)
         self.preamble = ''
         self.env = (
             dict(
                 claviger.etcdctl_environment(),
                 **claviger.SANITIZER_ENV,
                 CLAVIGER_LISTEN_CONSOLE='',
-                PATH=os.path.abspath(claviger.BINDIR)
+                PATH=os.path.abspath(claviger.program(''))
                 + ':'
                 + os.environ['PATH'],
             )

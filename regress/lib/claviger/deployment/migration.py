@@ -7,14 +7,13 @@ import itertools
 import json
 import os
 import subprocess
+import tempfile
 
 import grpc
 
 import claviger
-from claviger.client.rpc import call
-from claviger.client.watch import Stream
+from claviger import Stream, tool
 from claviger.server import etcd
-from claviger.server.catchup import tool
 
 SAMPLES = os.path.join(claviger.TOP, 'regress', 'data', 'etcd')
 SAMPLE_USERS = {
@@ -25,7 +24,7 @@ ALL = dict(key=b'\0', range_end=b'\0')
 # to try another release by hand, set ETCD_SERVER and ETCDUTL to its programs
 etcd.PROGRAM = os.environ.get('ETCD_SERVER', etcd.PROGRAM)
 ETCDUTL = os.environ.get('ETCDUTL', 'etcdctl')
-_directory = claviger.Server().dir
+_directory = tempfile.mkdtemp(prefix='files-', dir=claviger.TMP)
 _numbers = itertools.count()
 
 
@@ -43,9 +42,7 @@ def sample(name):
 
 
 def new_etcd():
-    return etcd.EtcdServer(
-        ['--heartbeat-interval=10', '--election-timeout=100']
-    )
+    return etcd.Etcd(['--heartbeat-interval=10', '--election-timeout=100'])
 
 
 def etcd_restore(path, data, *options):
@@ -115,29 +112,28 @@ def refusal(path, *options):
     return text if status == 1 and not os.path.exists(target) else ''
 
 
-class Session:
-    """session('KV/Put', key=b'a') at either kind of server."""
+def connect(server, user=None, password=None):
+    """A client of either kind of server, which has logged in if there is a
+    user."""
+    client = claviger.Client(server)
+    if user:
+        client.token = client.call(
+            'Auth/Authenticate', name=user, password=password
+        ).token
+    return client
 
-    def __init__(self, server, user=None, password=None):
-        self.client = claviger.Client(server)
-        if user:
-            self.client.token = self(
-                'Auth/Authenticate', name=user, password=password
-            ).token
 
-    def __call__(self, rpc, **fields):
-        return call(self.client, rpc, **fields)
-
-    def may(self, rpc, **fields):
-        error = claviger.error_of(lambda: self(rpc, **fields))
-        assert error is None or 'permission denied' in error[1], error
-        return error is None
+def may(client, method, **fields):
+    """Whether the call is permitted.  It must not fail for another reason."""
+    error = claviger.error_of(lambda: client.call(method, **fields))
+    assert error is None or 'permission denied' in error[1], error
+    return error is None
 
 
 def login(server, user, password):
-    """A Session, or None."""
+    """A client, or None if the password is rejected."""
     try:
-        return Session(server, user, password)
+        return connect(server, user, password)
     except grpc.RpcError as error:
         assert 'authentication failed' in error.details(), error
         return None
@@ -145,15 +141,17 @@ def login(server, user, password):
 
 def history(root):
     """The keys at each revision that can be read, and the events between them."""
-    last = root('KV/Range', key=b'a').header.revision
+    last = root.call('KV/Range', key=b'a').header.revision
     states = {}
     try:
         for revision in range(last, 0, -1):
-            states[revision] = root('KV/Range', revision=revision, **ALL).kvs[:]
+            states[revision] = root.call(
+                'KV/Range', revision=revision, **ALL
+            ).kvs[:]
     except grpc.RpcError as error:
         assert 'compacted' in error.details(), error
     events = []
-    stream = Stream(root.client)
+    stream = Stream(root)
     stream.create(start_revision=min(states) + 1, **ALL)
     while min(states) < last and not (
         events and events[-1].kv.mod_revision == last
@@ -165,8 +163,8 @@ def history(root):
 
 def leases(root):
     found = [
-        root('Lease/LeaseTimeToLive', ID=lease.ID, keys=True)
-        for lease in root('Lease/LeaseLeases').leases
+        root.call('Lease/LeaseTimeToLive', ID=lease.ID, keys=True)
+        for lease in root.call('Lease/LeaseLeases').leases
     ]
     return {lease.ID: (lease.grantedTTL, sorted(lease.keys)) for lease in found}
 
@@ -174,12 +172,12 @@ def leases(root):
 def accounts(root):
     return (
         {
-            name: root('Auth/UserGet', name=name).roles[:]
-            for name in root('Auth/UserList').users
+            name: root.call('Auth/UserGet', name=name).roles[:]
+            for name in root.call('Auth/UserList').users
         },
         {
-            name: root('Auth/RoleGet', role=name).perm[:]
-            for name in root('Auth/RoleList').roles
+            name: root.call('Auth/RoleGet', role=name).perm[:]
+            for name in root.call('Auth/RoleList').roles
         },
     )
 
@@ -190,8 +188,8 @@ def permissions(session):
     return session and [
         (
             key,
-            session.may('KV/Range', key=key),
-            session.may('KV/Txn', failure=[dict(request_put=dict(key=key))]),
+            may(session, 'KV/Range', key=key),
+            may(session, 'KV/Txn', failure=[dict(request_put=dict(key=key))]),
         )
         for key in (b'a', b'a/1', b'a/3', b'l/1', b'n/1', b'z')
     ]
@@ -200,16 +198,16 @@ def permissions(session):
 def view(server, passwords):
     """All that clients can see.  No passwords: authentication is off."""
     root = (
-        Session(server, 'root', passwords['root'])
+        connect(server, 'root', passwords['root'])
         if passwords
-        else Session(server)
+        else connect(server)
     )
     return {
         'history': history(root),
         'leases': leases(root),
         'users and roles': accounts(root),
         'without a login': claviger.error_of(
-            lambda: Session(server)('KV/Range', key=b'a')
+            lambda: connect(server).call('KV/Range', key=b'a')
         ),
         'logins and permissions': {
             (user, typed): permissions(login(server, user, typed))

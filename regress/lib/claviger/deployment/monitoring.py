@@ -7,10 +7,9 @@ import os
 import yaml
 
 import claviger
+from claviger import ROOT_PASSWORD, Cluster, write
 from claviger.auth import certs
 from claviger.client import console
-from claviger.harness.scratch import write
-from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 DIRECTORY = os.path.join(claviger.TOP, 'doc', 'monitoring')
 RULES_FILE = os.path.join(DIRECTORY, 'alerts.yml')

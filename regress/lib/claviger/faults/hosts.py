@@ -22,8 +22,8 @@ import threading
 import time
 
 import claviger
+from claviger import Cluster
 from claviger.auth import certs
-from claviger.server.cluster import Cluster
 
 CLONE_NEWNS = 0x20000
 CLONE_NEWNET = 0x40000000
@@ -318,7 +318,7 @@ class Host:
 class HostedCluster(Cluster):
     """Each member has a .host, and peers use TLS."""
 
-    def __init__(self, size, args, kind=None):
+    def __init__(self, size, args, kind=claviger.Server):
         super().__init__(size, args, peer_tls=True, kind=kind)
 
     def make_certificates(self):

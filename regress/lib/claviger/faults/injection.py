@@ -3,7 +3,6 @@ process of a running server, looking at its processes, load that must not
 fail, and a record of what has been acknowledged."""
 
 import atexit
-import contextlib
 import http.client
 import json
 import os
@@ -13,20 +12,14 @@ import signal
 import socket
 import struct
 import subprocess
-import tempfile
 import threading
 import time
 
 import grpc
 
 import claviger
-from claviger import error_of, log_since, wait_until
-from claviger.client.rpc import auth, get, put
+from claviger import authpb, error_of, is_stopped, wait_until
 
-P = claviger.load_protos()
-E = P['etcdserverpb']
-A = P['authpb']
-KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
 UNAUTHENTICATED = (
     grpc.StatusCode.UNAUTHENTICATED,
     'etcdserver: invalid auth token',
@@ -34,58 +27,6 @@ UNAUTHENTICATED = (
 
 # aborts would fill the disk with core files
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-
-
-class Points:
-    """CLAVIGER_INJECT with a trigger file for each of ('point', 'action')."""
-
-    def __init__(self, pairs):
-        self.dir = tempfile.mkdtemp(prefix='points-', dir=claviger._tmp)
-        self.pairs = list(pairs)
-
-    def path(self, point, action):
-        return os.path.join(self.dir, point + '-' + action.replace(':', '-'))
-
-    def env(self):
-        points = ['%s?%s=%s' % (p, self.path(p, a), a) for p, a in self.pairs]
-        # the hold stands for a long batch, and the consensus thread applies
-        # only short ones
-        if ('apply-before-batch', 'hold') in self.pairs:
-            points.append('apply-inline=error:16')
-        return {'CLAVIGER_INJECT': ','.join(points)}
-
-    def arm(self, point, action, pid=None):
-        path = self.path(point, action) + ('.%d' % pid if pid else '')
-        with open(path + '.new', 'w'):
-            pass
-        os.rename(path + '.new', path)
-        return path
-
-    @contextlib.contextmanager
-    def held(self, server, point, cause):
-        """Call cause(), and run the block while a thread of the server waits at
-        the point."""
-        position = os.path.getsize(server.log)
-        armed = self.arm(point, 'hold')
-        cause()
-        assert wait_until(lambda: point in log_since(server, position), 60), (
-            point + ' was not reached'
-        )
-        yield
-        self.disarm(armed)
-
-    def disarm(self, path):
-        """True if it was still armed."""
-        try:
-            os.unlink(path)
-            return True
-        except FileNotFoundError:
-            return False
-
-
-def wait_for(condition, seconds=30, step=0.01):
-    """wait_until(); a short step for who must not come late."""
-    return wait_until(condition, seconds, step)
 
 
 def children(server):
@@ -104,27 +45,21 @@ def only_worker_left(server):
     return wait_until(lambda: len(claviger.children(server)) == 1, 60)
 
 
-def is_stopped(pid):
-    with open('/proc/%d/stat' % pid) as file:
-        return file.read().rsplit(')', 1)[1].split()[0] == 'T'
-
-
 def set_up_auth(server):
     """root, and alice who may write [a, b) and nothing else."""
     client = claviger.Client(server)
     for name in ('root', 'alice'):
-        auth(client, 'UserAdd', name=name, password=name)
+        client.call('Auth/UserAdd', name=name, password=name)
     for name in ('root', 'r'):
-        auth(client, 'RoleAdd', name=name)
-    auth(
-        client,
-        'RoleGrantPermission',
+        client.call('Auth/RoleAdd', name=name)
+    client.call(
+        'Auth/RoleGrantPermission',
         name='r',
-        perm=A.Permission(permType=2, key=b'a', range_end=b'b'),
+        perm=authpb.Permission(permType=2, key=b'a', range_end=b'b'),
     )
-    auth(client, 'UserGrantRole', user='root', role='root')
-    auth(client, 'UserGrantRole', user='alice', role='r')
-    auth(client, 'AuthEnable')
+    client.call('Auth/UserGrantRole', user='root', role='root')
+    client.call('Auth/UserGrantRole', user='alice', role='r')
+    client.call('Auth/AuthEnable')
     client.close()
 
 
@@ -132,24 +67,24 @@ def token_works(server, token, key=b'a'):
     """Does the token permit a connection of its own to read the key?"""
     client = claviger.Client(server, token=token)
     try:
-        return error_of(lambda: get(client, key)) is None
+        return error_of(lambda: client.range(key)) is None
     finally:
         client.close()
 
 
 def auth_state(client):
     """All that can be seen of users, roles and permissions."""
-    users = auth(client, 'UserList').users
-    roles = auth(client, 'RoleList').roles
-    status = auth(client, 'AuthStatus')
+    users = client.call('Auth/UserList').users
+    roles = client.call('Auth/RoleList').roles
+    status = client.call('Auth/AuthStatus')
     return {
         'users': {
-            u: list(auth(client, 'UserGet', name=u).roles) for u in users
+            u: list(client.call('Auth/UserGet', name=u).roles) for u in users
         },
         'roles': {
             r: [
                 p.SerializeToString()
-                for p in auth(client, 'RoleGet', role=r).perm
+                for p in client.call('Auth/RoleGet', role=r).perm
             ]
             for r in roles
         },
@@ -289,7 +224,7 @@ class Load:
         self.pids = set()
         self.process = subprocess.Popen(
             [
-                os.path.join(claviger.BINDIR, 'clav_bench'),
+                claviger.program('clav_bench'),
                 '-e',
                 server.url,
                 '-o',
@@ -314,7 +249,7 @@ class Load:
         )
         # a test that ends by an exception must not leave it: prove would wait
         atexit.register(self.process.kill)
-        if not wait_for(
+        if not wait_until(
             lambda: self.process.poll() is not None or self.is_connected(), 60
         ):
             raise RuntimeError('the load does not begin')
@@ -331,7 +266,7 @@ class Load:
     def wait_served(self, points, point, action):
         """Each of its backends has passed the point: it is beyond its start."""
         armed = [points.arm(point, action, pid) for pid in self.pids]
-        if not wait_for(
+        if not wait_until(
             lambda: not self.runs() or not any(map(os.path.exists, armed)), 60
         ):
             raise RuntimeError('the load is not served')
@@ -389,7 +324,9 @@ class Writers:
             while not self.stop.is_set():
                 key = b'%s%d/%d' % (self.prefix, i, self.attempted[i])
                 self.attempted[i] += 1
-                self.acknowledged[i].append((key, put(client, key, value)))
+                self.acknowledged[i].append(
+                    (key, client.put(key, value).header.revision)
+                )
                 self.stop.wait(self.pause)
         except grpc.RpcError as error:
             self.errors.append((error.code(), error.details()))
@@ -414,7 +351,7 @@ def missing_of(client, acknowledged, prefix=b'w/', others=()):
     end = prefix[:-1] + bytes([prefix[-1] + 1])
     found = {
         kv.key: kv.mod_revision
-        for kv in get(client, prefix, range_end=end, keys_only=True).kvs
+        for kv in client.range(prefix, range_end=end, keys_only=True).kvs
     }
     missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
     known = set(found.values()) | set(others)

@@ -7,8 +7,7 @@ import shutil
 import signal
 
 import claviger
-from claviger.auth import access, certs
-from claviger.server import catchup
+from claviger.auth import certs
 from claviger.storage import archives, encryption, volumes
 from claviger.storage.volumes import MIB
 
@@ -274,7 +273,9 @@ class MissingFile(Fault):
             claviger.try_reload(member)
             if self.name == 'master.key':
                 assert (
-                    catchup.tool('clav_ctl', 'rotate-key', '-D', member.data)[0]
+                    claviger.tool('clav_ctl', 'rotate-key', '-D', member.data)[
+                        0
+                    ]
                     != 0
                 )
         else:
@@ -392,8 +393,8 @@ class StalledMember(Fault):
     """SIGSTOP for all processes."""
 
     detection_seconds = KEEPALIVE_SECONDS
-    strike_member = staticmethod(access.Member.pause)
-    restore_member = staticmethod(access.Member.resume)
+    strike_member = staticmethod(claviger.Server.pause)
+    restore_member = staticmethod(claviger.Server.resume)
 
 
 # ---- state ----
@@ -430,7 +431,7 @@ class Corruption(Fault):
         for member in cluster:
             claviger.reload_settings(member, corrupt_check_time=500)
         cluster.wait(
-            lambda: 'majority' in claviger.log_since(self.source, position),
+            lambda: 'majority' in self.source.log_since(position),
             'a failed corruption check',
         )
 

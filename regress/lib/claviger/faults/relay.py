@@ -11,7 +11,8 @@ Neither side is told.
 import socket
 import threading
 
-import claviger
+from claviger.server.processes import sockets_of
+from claviger.server.sockets import connections, free_port
 
 
 def _in_background(function, *arguments):
@@ -36,7 +37,7 @@ class Relays:
     def attach(self, member):
         """Put a relay in front of the member's peer port, and let the member
         advertise the relay."""
-        port = claviger.free_port()
+        port = free_port()
         self._members.append(member)
         _in_background(
             self._accept, socket.create_server(('127.0.0.1', port)), member
@@ -78,11 +79,11 @@ class Relays:
         """The member that has this connection, or None."""
         inodes = {
             inode
-            for local, remote, inode in claviger.connections()
+            for local, remote, inode in connections()
             if (local, remote) == (from_port, to_port)
         }
         for member in self._members:
-            if any(inodes & claviger.sockets_of(pid) for pid in member.pids()):
+            if any(inodes & sockets_of(pid) for pid in member.pids()):
                 return member
         return None
 

@@ -1,14 +1,18 @@
-"""Files in the test's temporary directory.  A name may also be an absolute
-path."""
+"""Files in the test's temporary directory.
+
+regress/run-one removes the directory when the test ends, and keeps a copy if
+the test has failed.  In each function, a name may also be an absolute path.
+"""
 
 import os
+import tempfile
 
-import claviger
+TMP = tempfile.mkdtemp(prefix='claviger-py-')
 
 
 def path(name):
-    """In a directory that is removed when the test ends."""
-    return os.path.join(claviger._tmp, name)
+    """The path of a file in the directory, which need not exist."""
+    return os.path.join(TMP, name)
 
 
 def write(name, text, mode=0o600):

@@ -3,7 +3,7 @@
 import os
 
 import claviger
-from claviger.client.rpc import pb
+from claviger import pb, tool
 
 # Short timeouts.  The log is forgotten at each checkpoint.
 FLAGS = [
@@ -12,11 +12,6 @@ FLAGS = [
     '--snapshot-catchup-entries=0',
     '--strict-reconfig-check=false',
 ]
-
-
-def tool(name, *arguments):
-    """(exit status, output)"""
-    return claviger.run(os.path.join(claviger.BINDIR, name), *arguments)
 
 
 def ctl(command, member):

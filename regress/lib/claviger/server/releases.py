@@ -1,7 +1,7 @@
 """Members that play the two releases of an upgrade.
 
-Member plays the next release with this build, which then pretends to have one
-more data format (src/common/dataformat.c).
+Upgradable plays the next release with this build, which then pretends to have
+one more data format (src/common/dataformat.c).
 """
 
 import os
@@ -10,8 +10,6 @@ import subprocess
 import tempfile
 
 import claviger
-from claviger.auth import access
-from claviger.faults import injection
 
 OLD, NEWEST = 8, 9
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
@@ -22,7 +20,7 @@ PREVIOUS_COMMIT = 'b8801ebefdebd1ba99d4bf6978e032e51e591800'
 def previous_chart(tap):
     """The directory of the previous release's Helm chart, from the history.
     Skips a check and returns None if there is no history."""
-    top = tempfile.mkdtemp(prefix='chart-', dir=claviger._tmp)
+    top = tempfile.mkdtemp(prefix='chart-', dir=claviger.TMP)
     done = subprocess.run(
         'git -C %s archive %s contrib/helm | tar -x'
         % (claviger.TOP, PREVIOUS_COMMIT),
@@ -43,19 +41,21 @@ def injections(newest):
     return ['next-release=error:1'] * (newest == NEWEST)
 
 
-class Member(access.Member):
-    """`newest` is the newest format of the release that the next start runs."""
+class Upgradable(claviger.Server):
+    """A member for Cluster(kind=Upgradable), which can play either release.
 
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.points = injection.Points(
-            [
-                access.HOLD,
-                ('format-before-marker', 'kill'),
-                ('format-after-marker', 'kill'),
-            ]
-        )
-        self.newest = OLD
+    `newest` is the newest format of the release that the next start runs.
+    """
+
+    newest = OLD
+
+    def __init__(self, args, env, **options):
+        points = [
+            claviger.HOLD,
+            ('format-before-marker', 'kill'),
+            ('format-after-marker', 'kill'),
+        ]
+        super().__init__(args, env, console=True, points=points, **options)
 
     def launch(self):
         points = [self.points.env()['CLAVIGER_INJECT']]

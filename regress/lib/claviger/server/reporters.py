@@ -3,7 +3,6 @@ what a client experiences there."""
 
 import contextlib
 import http.client
-import os
 import re
 
 import claviger
@@ -14,9 +13,7 @@ STATUS_WORDS = {'not serving': 'none', 'serving only some requests': 'partial'}
 
 def status(member):
     """The output of clav_ctl status."""
-    return claviger.run(
-        os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', member.data
-    )[1]
+    return claviger.tool('clav_ctl', 'status', '-D', member.data)[1]
 
 
 def page(member, path):

@@ -7,9 +7,7 @@ import subprocess
 import tempfile
 
 import claviger
-from claviger.client import rpc
-from claviger.server import cluster
-from claviger.server.catchup import tool
+from claviger import tool
 
 
 def directory(member):
@@ -19,7 +17,7 @@ def directory(member):
 def archiving(size=1, args=(), **more):
     """A cluster, not yet started, whose members share the directory
     cluster.archive."""
-    members = cluster.Cluster(size, args, **more)
+    members = claviger.Cluster(size, args, **more)
     members.archive = directory(members[0])
     for member in members:
         member.args += ['--archive-directory=' + members.archive]
@@ -32,11 +30,7 @@ def save(member):
     path = os.path.join(directory(member), 'snapshot')
     client = claviger.Client(member, token=member.cluster.token)
     with open(path, 'wb') as file:
-        for part in client.stream(
-            'etcdserverpb.Maintenance/Snapshot',
-            rpc.pb.SnapshotRequest(),
-            rpc.pb.SnapshotResponse,
-        ):
+        for part in client.stream('Maintenance/Snapshot'):
             file.write(part.blob)
     client.close()
     return path
@@ -92,7 +86,7 @@ def recover(snapshot, archive, *options):
 def entries(archive, *options):
     done = subprocess.run(
         [
-            os.path.join(claviger.BINDIR, 'clav_logdump'),
+            claviger.program('clav_logdump'),
             '--json',
             '--archive',
             archive,
@@ -116,10 +110,3 @@ def wait_archived(member):
     member.cluster.wait(
         lambda: metric(member, 'pending_bytes') == 0, 'an empty spool'
     )
-
-
-class Tap(claviger.Tap):
-    def says(self, got, text, name):
-        return self.ok(
-            isinstance(got, str) and text in got, name, str(got)[-1500:]
-        )

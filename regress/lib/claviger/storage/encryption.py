@@ -6,9 +6,9 @@ import subprocess
 import tempfile
 
 import claviger
+from claviger import tool
 from claviger.auth import keytrace
 from claviger.client import console
-from claviger.server.catchup import tool
 from claviger.storage import logfiles
 
 # these tests choose their keys themselves
@@ -91,16 +91,14 @@ def fill(member, user, n=20, size=100):
             NAME + b'/%s/%d' % (user.encode(), i), VALUE.ljust(size, b'.')
         )
     member.put(NAME + b'/deleted', VALUE)
-    member.call('KV/DeleteRange', key=NAME + b'/deleted')
+    member.delete(NAME + b'/deleted')
     member.call('Auth/UserAdd', name=user, password='password')
     member.call('Auth/RoleAdd', name=user)
     member.call('Auth/RoleGrantPermission', name=user, perm={'key': NAME})
 
 
 def count(member):
-    return member.call(
-        'KV/Range', key=NAME, range_end=NAME + b'~', count_only=True
-    ).count
+    return member.range(NAME, range_end=NAME + b'~', count_only=True).count
 
 
 def state(member):
@@ -150,7 +148,7 @@ def forged_vote(vote):
     ]
     return b''.join(
         front
-        + struct.pack('<I', logfiles._crc(front, 0))
+        + struct.pack('<I', logfiles.crc32c(front, 0))
         + vote[at + 44 : at + 512]
         for front, at in zip(fronts, (0, 512))
     )

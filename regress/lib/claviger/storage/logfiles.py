@@ -19,7 +19,7 @@ ARGS = [
 def launch(program, *args, env=(), **more):
     more.setdefault('stdout', subprocess.PIPE)
     return subprocess.Popen(
-        [os.path.join(claviger.BINDIR, program), *map(str, args)],
+        [claviger.program(program), *map(str, args)],
         stderr=subprocess.PIPE,
         env={**claviger.SANITIZER_ENV, **os.environ, **dict(env)},
         text=True,
@@ -63,7 +63,7 @@ def flip_entry(data, entry):
     flip(segment_path(data, int(entry['segment'], 16)), entry['offset'])
 
 
-def _crc(data, crc):
+def crc32c(data, crc):
     for byte in data:
         crc ^= byte
         for _ in range(8):
@@ -89,6 +89,8 @@ def add_segment(data, index, term, command, kind=1, cluster_id=None):
         struct.pack('<IQQIIII', len(command), index, term, 1, 0, salt, kind)
         + command
     )
-    crcs = struct.pack('<II', _crc(header, 0), _crc(record, _crc(header, 0)))
+    crcs = struct.pack(
+        '<II', crc32c(header, 0), crc32c(record, crc32c(header, 0))
+    )
     with open(segment_path(data, last + 1), 'wb') as file:
         file.write((header + crcs + record).ljust(size, b'\0'))

@@ -6,33 +6,25 @@ import signal
 
 import claviger
 from claviger.client import console
-from claviger.client.rpc import call, put
-from claviger.faults import injection
 
 
 def state(client, prefix, revision=0):
     """{key: (value, lease)} under a prefix that ends with a slash."""
-    found = call(
-        client,
-        'KV/Range',
-        key=prefix,
-        range_end=prefix[:-1] + b'0',
-        revision=revision,
+    found = client.range(
+        prefix, range_end=prefix[:-1] + b'0', revision=revision
     )
     return {kv.key: (kv.value, kv.lease) for kv in found.kvs}
 
 
 def delete(client, prefix):
     """Returns the revision."""
-    return call(
-        client, 'KV/DeleteRange', key=prefix, range_end=prefix[:-1] + b'0'
-    ).header.revision
+    return client.delete(prefix, range_end=prefix[:-1] + b'0').header.revision
 
 
 def lose(client, prefix, n, value=b'v'):
     """Create n keys, and delete them.  Returns the revision of the deletion."""
     for i in range(n):
-        put(client, prefix + b'%02d' % i, value)
+        client.put(prefix + b'%02d' % i, value)
     return delete(client, prefix)
 
 
@@ -49,7 +41,7 @@ def refusal(action):
 def stopped(pid):
     """Wait until an injection point has stopped the process, and continue it
     after the block."""
-    assert claviger.wait_until(lambda: injection.is_stopped(pid), 60)
+    assert claviger.wait_until(lambda: claviger.is_stopped(pid), 60)
     try:
         yield
     finally:

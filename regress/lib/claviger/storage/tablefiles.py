@@ -90,7 +90,7 @@ def with_payloads(tables, name, new):
             struct.pack(
                 '>II',
                 len(payload),
-                logfiles._crc(context + payload, 0xFFFFFFFF) ^ 0xFFFFFFFF,
+                logfiles.crc32c(context + payload, 0xFFFFFFFF) ^ 0xFFFFFFFF,
             )
             + payload
         )

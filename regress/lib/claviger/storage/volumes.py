@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 
 import claviger
-from claviger.client.rpc import pb
+from claviger import pb
 from claviger.harness import privileges
 
 MIB = 1 << 20
@@ -28,11 +28,10 @@ def enter_namespace(tap):
         return
     if not privileges.may_mount(tap, 'the whole test'):
         tap.done()
-    sys.exit(
-        subprocess.run(
-            ['unshare', '-m'] + sys.orig_argv,
-            env=dict(os.environ, TEST_HAS_OWN_MOUNTS='1'),
-        ).returncode
+    os.execvpe(
+        'unshare',
+        ['unshare', '--mount', *sys.orig_argv],
+        dict(os.environ, TEST_HAS_OWN_MOUNTS='1'),
     )
 
 
@@ -143,8 +142,8 @@ def flush(member):
     """Bring all acknowledged writes into the files.  Defragment ends with a
     checkpoint."""
     # once this is applied, all earlier writes are queued for the tables
-    member.call('KV/DeleteRange', key=b'none')
-    member.call('Maintenance/Defragment', 300)
+    member.delete(b'none')
+    member.call('Maintenance/Defragment', timeout=300)
 
 
 def write(member, size, total=1 << 40, clients=1, key_size=0):
@@ -265,7 +264,7 @@ def thin_out(member, is_deleted):
 def free_space(member, **keys):
     """Delete and compact.  The files shrink a little later."""
     revision = member.call('KV/DeleteRange', **(keys or ALL)).header.revision
-    member.call('KV/Compact', 300, revision=revision, physical=True)
+    member.call('KV/Compact', timeout=300, revision=revision, physical=True)
 
 
 def grant_leases(member, n):

@@ -5,10 +5,8 @@ import json
 import random
 
 import claviger
+from claviger import Cluster, Stream, pb
 from claviger.client import console, web
-from claviger.client.rpc import pb
-from claviger.client.watch import Stream
-from claviger.server.cluster import Cluster
 
 # A password is the user's name.
 PERMISSIONS = """
@@ -117,7 +115,11 @@ def team_value(chance, team, folder, n):
 class Company(Cluster):
     def __init__(self):
         super().__init__(
-            3, peer_tls=True, kind=web.Member, args=['--auth-token-ttl=3600']
+            3,
+            peer_tls=True,
+            console=True,
+            web=True,
+            args=['--auth-token-ttl=3600'],
         )
         self.start()
         web.Client(self[0].web_port).rows(PERMISSIONS)
@@ -222,10 +224,8 @@ class Company(Cluster):
                     **keys,
                 )
                 if access == 'READWRITE':
-                    self[0].call(
-                        'KV/DeleteRange',
-                        token=self.token_of(user),
-                        key=prefix.encode() + b'lock',
+                    self[0].delete(
+                        prefix.encode() + b'lock', token=self.token_of(user)
                     )
         self[0].put(NUL_KEY, team_value(chance, 'payments', 'secrets', 0))
 

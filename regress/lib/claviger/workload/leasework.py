@@ -9,9 +9,7 @@ import time
 import grpc
 
 import claviger
-from claviger.faults.injection import KV, E
 
-LE = 'etcdserverpb.Lease/'
 SHORT, LONG = 4, 100
 
 
@@ -28,9 +26,6 @@ class User(threading.Thread):
         self.problems = []
         self.stopping = threading.Event()
 
-    def call(self, method, request, response):
-        return self.client.call(method, request, response)
-
     def run(self):
         rnd = random.Random(self.number)
         try:
@@ -43,21 +38,15 @@ class User(threading.Thread):
     def one_lease(self, rnd):
         ttl = SHORT if rnd.random() < 0.5 else LONG
         asked = time.time()
-        lease = self.call(
-            LE + 'LeaseGrant',
-            E.LeaseGrantRequest(TTL=ttl),
-            E.LeaseGrantResponse,
-        ).ID
+        lease = self.client.call('Lease/LeaseGrant', TTL=ttl).ID
         self.leases[lease] = [ttl, asked, set()]
         for n in range(rnd.randrange(4)):
             key = b'k/%d/%x/%d' % (self.number, lease, n)
             self.puts.append(
                 (
                     key,
-                    self.call(
-                        KV + 'Put',
-                        E.PutRequest(key=key, value=b'v', lease=lease),
-                        E.PutResponse,
+                    self.client.call(
+                        'KV/Put', key=key, value=b'v', lease=lease
                     ).header.revision,
                 )
             )
@@ -66,20 +55,12 @@ class User(threading.Thread):
             self.renew(lease, ttl)
         if rnd.random() < 0.2:
             self.doubtful.add(lease)
-            self.call(
-                LE + 'LeaseRevoke',
-                E.LeaseRevokeRequest(ID=lease),
-                E.LeaseRevokeResponse,
-            )
+            self.client.call('Lease/LeaseRevoke', ID=lease)
             self.revoked.add(lease)
 
     def renew(self, lease, ttl):
         asked = time.time()
-        answers = self.client.stream(
-            LE + 'LeaseKeepAlive',
-            E.LeaseKeepAliveRequest(ID=lease),
-            E.LeaseKeepAliveResponse,
-        )
+        answers = self.client.stream('Lease/LeaseKeepAlive', ID=lease)
         # a short one may have ended on a machine that is starved
         if [a.TTL for a in answers] != [ttl] and time.time() < self.leases[
             lease
@@ -101,29 +82,16 @@ class User(threading.Thread):
 def state_of(client):
     """Leases with what hangs on them, and keys with their leases, of about one
     moment; and for each lease the latest moment for which that holds."""
-    ids = [
-        s.ID
-        for s in client.call(
-            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
-        ).leases
-    ]
+    ids = [s.ID for s in client.call('Lease/LeaseLeases').leases]
     leases, seen = {}, collections.defaultdict(
         lambda moment=time.time(): moment
     )
     for lease in ids:
-        answer = client.call(
-            LE + 'LeaseTimeToLive',
-            E.LeaseTimeToLiveRequest(ID=lease, keys=True),
-            E.LeaseTimeToLiveResponse,
-        )
+        answer = client.call('Lease/LeaseTimeToLive', ID=lease, keys=True)
         seen[lease] = time.time()
         if answer.TTL >= 0:
             leases[lease] = (answer.TTL, answer.grantedTTL, set(answer.keys))
-    kvs = client.call(
-        KV + 'Range',
-        E.RangeRequest(key=b'k/', range_end=b'k0'),
-        E.RangeResponse,
-    ).kvs
+    kvs = client.call('KV/Range', key=b'k/', range_end=b'k0').kvs
     return leases, {kv.key: kv.lease for kv in kvs}, seen
 
 
@@ -180,10 +148,6 @@ def revoke_long(client, leases):
     for lease, (_, length, _) in leases.items():
         if length == LONG:
             error = claviger.error_of(
-                lambda: client.call(
-                    LE + 'LeaseRevoke',
-                    E.LeaseRevokeRequest(ID=lease),
-                    E.LeaseRevokeResponse,
-                )
+                lambda: client.call('Lease/LeaseRevoke', ID=lease)
             )
             assert error is None or error[0] == grpc.StatusCode.NOT_FOUND, error

@@ -12,9 +12,8 @@ import grpc
 from google.protobuf import json_format
 
 import claviger
+from claviger import pb
 from claviger.client.jsonclient import JsonClient
-from claviger.faults import injection
-from claviger.faults.injection import E
 
 WATCH = 'etcdserverpb.Watch/Watch'
 
@@ -53,8 +52,8 @@ class Follower(threading.Thread):
             self.stopping.wait(0.01)
 
     def ask(self):
-        return E.WatchRequest(
-            create_request=E.WatchCreateRequest(
+        return pb.WatchRequest(
+            create_request=pb.WatchCreateRequest(
                 key=b'\0', range_end=b'\0', start_revision=self.last + 1
             )
         )
@@ -70,7 +69,7 @@ class Follower(threading.Thread):
         stub = client.channel.stream_stream(
             '/' + WATCH,
             request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=E.WatchResponse.FromString,
+            response_deserializer=pb.WatchResponse.FromString,
         )
         call = stub(requests(), metadata=[('token', token)] if token else [])
         self.cancel = call.cancel
@@ -103,7 +102,7 @@ class Follower(threading.Thread):
                 if 'error' in body:
                     return
                 self.take(
-                    json_format.ParseDict(body['result'], E.WatchResponse())
+                    json_format.ParseDict(body['result'], pb.WatchResponse())
                 )
         finally:
             connection.close()
@@ -136,7 +135,7 @@ class Follower(threading.Thread):
 
     def check(self, acknowledged, revision, seconds=20):
         """What is wrong when it has had the time to see `revision`."""
-        injection.wait_for(
+        claviger.wait_until(
             lambda: self.last >= revision or self.problems,
             seconds * claviger.SLOW,
         )

@@ -1,0 +1,149 @@
+"""The checks of a test, reported in the Test Anything Protocol, and its exit."""
+
+import atexit
+import os
+import re
+import sys
+import traceback
+
+from claviger.harness import evidence
+from claviger.harness.waiting import wait_until
+
+_is_complete = False  # the test has printed its plan or raised an exception
+_has_failed = False
+
+
+def has_failed():
+    """Whether a check has failed, or an exception has ended the test."""
+    return _has_failed
+
+
+def fail(text):
+    """Make the test exit with status 1, and print the reason as a comment."""
+    global _has_failed
+    _has_failed = True
+    evidence.note_failure()
+    # prove shows the standard error even without --verbose
+    print(evidence.as_comment(text), file=sys.stderr, flush=True)
+
+
+def _callers():
+    """The calls that have led to a check, beginning with the check itself."""
+    frames = [
+        frame
+        for frame in reversed(traceback.extract_stack())
+        if os.path.dirname(frame.filename) != os.path.dirname(__file__)
+    ]
+    return [
+        '%s %s:%d: %s'
+        % (
+            'from' if n else 'at',
+            os.path.relpath(frame.filename),
+            frame.lineno,
+            frame.line,
+        )
+        for n, frame in enumerate(frames[:4])
+    ]
+
+
+@atexit.register
+def _exit():
+    """Python can crash if it tears down the interpreter while a daemon thread
+    is inside gRPC.
+
+    This handler is registered before the library's others, so it runs after
+    them.
+    """
+    if _is_complete or _has_failed:
+        sys.stdout.flush()
+        os._exit(int(_has_failed))
+
+
+def _exit_on_exception(kind, error, frames):
+    """Python would first wait for the test's threads, which may be writing to a
+    server forever."""
+    sys.__excepthook__(kind, error, frames)
+    fail('an exception has ended the test')
+    atexit._run_exitfuncs()
+
+
+if not hasattr(sys, 'ps1'):  # not at an interactive prompt
+    sys.excepthook = _exit_on_exception
+
+
+class Tap:
+    """Numbers and prints the checks.  Each check returns whether it has passed."""
+
+    def __init__(self):
+        self.n = 0
+        self.failed = 0
+
+    def ok(self, condition, name, note=''):
+        """Passes if the condition is true.
+
+        A failure shows the note, and the values within the condition
+        (explain.py).
+        """
+        self.n += 1
+        print(
+            '%s %d - %s' % ('ok' if condition else 'not ok', self.n, name),
+            flush=True,
+        )
+        if not condition:
+            self.failed += 1
+            fail('\n'.join(_callers() + [str(note)]))
+        return condition
+
+    def is_empty(self, problems, name):
+        """Passes if there are no problems, and shows each one once otherwise."""
+        problems = sorted(set(problems))
+        return self.ok(not problems, name, '\n'.join(map(str, problems)))
+
+    def equal(self, got, want, name):
+        return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))
+
+    def like(self, text, pattern, name):
+        """If text is a function, waits for a match: a server may log an event
+        after the client has seen it."""
+        if callable(text):
+            # the state that matched may be over before a further call
+            match = wait_until(lambda: re.search(pattern, text()), step=0.05)
+            text = match.string if match else text()
+        return self.ok(
+            re.search(pattern, text),
+            name,
+            'got:  %s\nwant: %s' % (text, pattern),
+        )
+
+    def unlike(self, text, pattern, name):
+        return self.ok(
+            not re.search(pattern, text),
+            name,
+            'got:  %s\nwant no %s' % (text, pattern),
+        )
+
+    def contains(self, text, part, name):
+        """Passes if text is a string that contains the part."""
+        return self.ok(
+            isinstance(text, str) and part in text,
+            name,
+            'got:  %s\nwant: %s' % (str(text)[-1500:], part),
+        )
+
+    def skip(self, reason):
+        self.n += 1
+        print('ok %d # SKIP %s' % (self.n, reason), flush=True)
+
+    def requires(self, condition, reason):
+        """Returns the condition under which some checks can run, and reports a
+        skip if it is false."""
+        if not condition:
+            self.skip(reason)
+        return condition
+
+    def done(self):
+        """Print the plan, and exit."""
+        global _is_complete
+        print('1..%d' % self.n, flush=True)
+        _is_complete = True
+        sys.exit(int(_has_failed))
