@@ -9,7 +9,7 @@ import time
 
 import claviger
 from claviger import path, write
-from claviger.auth.modulehost import LONG, Module, Reader, try_module
+from claviger.auth.modulehost import Module, Reader, try_module
 
 TAP = claviger.Tap()
 ACCESS = '', 'read', 'write', 'readwrite'
@@ -336,7 +336,7 @@ def test_changes():
         module.wait_for(lambda: module.rechecks == 1),
         'a change of the rules file triggers a recheck of all users',
     )
-    if LONG:
+    if claviger.LONG:
         TAP.ok(
             time.monotonic() - begin < claviger.SLOW,
             'a change of the rules file is noticed within a second',

@@ -14,7 +14,7 @@ import claviger
 from claviger import path, write
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import unb64, url64
-from claviger.auth.modulehost import LONG, SILENT_DNS, Module, try_module
+from claviger.auth.modulehost import SILENT_DNS, Module, try_module
 from claviger.auth.webservice import Proxy, Service, make_certificates
 
 TAP = claviger.Tap()
@@ -768,7 +768,7 @@ def check_file(one, two):
         module.wait_for(lambda: module.rechecks == 1),
         'removing a key from the file triggers a recheck of all clients',
     )
-    if LONG:
+    if claviger.LONG:
         TAP.ok(
             time.monotonic() - begin < claviger.SLOW,
             'the removal of a key from the file is noticed within a second',

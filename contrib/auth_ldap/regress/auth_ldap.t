@@ -10,7 +10,7 @@ import time
 
 import claviger
 from claviger import path, write
-from claviger.auth.modulehost import LONG, Module, try_module
+from claviger.auth.modulehost import Module, try_module
 from claviger.auth.webservice import make_certificate
 
 TAP = claviger.Tap()
@@ -537,7 +537,7 @@ def test_bad_servers(good):
             log,
         )
         took = time.monotonic() - start
-        if LONG:
+        if claviger.LONG:
             TAP.ok(
                 took < 2 * claviger.SLOW,
                 'the login takes less than 2 s: ' + what,
@@ -607,7 +607,7 @@ def test_bad_servers(good):
         time.monotonic() - start,
     )
     TAP.equal(report, 'ok', 'the third server is used if two do not respond')
-    if LONG:
+    if claviger.LONG:
         TAP.ok(
             took < 4 * claviger.SLOW,
             'the third server is reached within module_timeout',

@@ -2,7 +2,7 @@
 """Retained passwords and NOLOGIN, against a model: which passwords, tokens and
 watches work, and what the console shows.
 
-ALTER_USER_STEPS adds that many random changes.
+LONG=1 adds 1000 random changes.
 """
 import collections
 import hashlib
@@ -102,8 +102,8 @@ def test_model(name, cluster):
         for pair in itertools.combinations_with_replacement(CHANGES, 2)
         for kind in (*pair, pair[0], 'login')
     ]
-    steps += random.Random(os.environ.get('SEED')).choices(
-        list(CHANGES), k=int(os.environ.get('ALTER_USER_STEPS', 0))
+    steps += random.Random(claviger.SEED).choices(
+        list(CHANGES), k=claviger.scaled(1000) if claviger.LONG else 0
     )
     model, live, dead = Model('p'), [], []
     for n, kind in enumerate(['login'] + steps):

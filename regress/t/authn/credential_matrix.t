@@ -9,7 +9,7 @@ another member, and is followed at once by data that a withdrawn credential must
 not see.  Events run one after the other, because one could otherwise cause the
 check that another has failed to cause.
 
-Arguments select events by name.  MATRIX_FULL=1 tries each kind with both token
+Arguments select events by name.  LONG=1 tries each kind with both token
 providers, and both with and without a module's policies.
 """
 import collections
@@ -44,7 +44,7 @@ from claviger.client.rawgrpc import CLOSED, Call, Connection, Failed
 from claviger.client.rpc import RPCS
 
 TAP = claviger.Tap()
-IS_FULL = bool(os.environ.get('MATRIX_FULL'))
+IS_FULL = claviger.LONG
 
 # ---- the oracle: patterns for the outcome of a request ----
 

@@ -14,9 +14,6 @@ from claviger import Stream, text_of, token_of, wait_until
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-# removed from the environment, because clav_ctl would warn that it is not a
-# setting
-IS_LONG = bool(os.environ.pop('CLAVIGER_LONG', None))
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 INVALID = 'etcdserver: invalid auth token'
 NO_USER = 'etcdserver: user name is empty'
@@ -50,7 +47,7 @@ def test_passwords_and_tokens(server):
         'the server reloads rules that admit only root from this address',
     )
     TAP.ok(
-        watch.ended(1 if IS_LONG else 20),
+        watch.ended(1 if claviger.LONG else 20),
         'a watch is terminated when no rule matches its user any more',
     )
     TAP.equal(

@@ -4,7 +4,6 @@
 depends on another."""
 import hashlib
 import json
-import os
 import random
 import re
 import threading
@@ -19,7 +18,6 @@ from claviger.client import console, httpconn
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
 RESERVED = {'root', 'clav_snapshot', 'clav_console'}
 # is the user an administrator?
 STORED = {'root': True, 'admin': True, 'app': False, 'a:app': False}
@@ -174,7 +172,7 @@ def expected_identity(users, lines, subject, groups):
 
 
 def test_generated():
-    chance = random.Random(SEED)
+    chance = random.Random(claviger.SEED)
     names = [
         'ann',
         'app',
@@ -271,7 +269,7 @@ def test_generated():
         wrong[:1],
         [],
         "with generated rules and maps, a credential gets exactly what its own source's map gives (seed %d)"
-        % SEED,
+        % claviger.SEED,
     )
     TAP.equal(
         len(outcomes),

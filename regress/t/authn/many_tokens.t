@@ -3,7 +3,6 @@
 """5000 tokens on one connection, as behind a proxy: none is refused, no stream
 ends, and the backend's memory is bounded."""
 import collections
-import os
 import signal
 
 import claviger
@@ -12,7 +11,6 @@ from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, Failed
 
 TAP = claviger.Tap()
-NTOKENS = int(os.environ.get('MANY_TOKENS', 5000))
 NUSERS = 100
 # watches, and as many keepalives; max_concurrent_streams is 1000
 NSTREAMS = 400
@@ -20,6 +18,7 @@ BATCH = 100
 # The cache of unused tokens is full after 3000.  Until then, each takes more
 # than 500 bytes.
 WARM_UP = 3000
+NTOKENS = WARM_UP + claviger.scaled(2000)
 MAX_GROWTH_KB = 400
 
 

@@ -20,7 +20,6 @@ from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
 DENIED = 'etcdserver: permission denied'
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 INVALID = 'etcdserver: invalid auth token'
@@ -307,7 +306,7 @@ def revocation(server, keys, good):
     )
     write('jwks', json.dumps({'keys': [keys['two']]}))
     begun = time.monotonic()
-    ended = streams[0].ended(1 if IS_LONG else 20)
+    ended = streams[0].ended(1 if claviger.LONG else 20)
     TAP.ok(
         ended,
         'a watch is terminated when the key of its token is removed',
@@ -349,7 +348,7 @@ def revocation(server, keys, good):
             break
     TAP.ok(is_open, 'a token that is about to expire opens a watch')
     TAP.ok(
-        short.ended(seconds + (2 if IS_LONG else 20)),
+        short.ended(seconds + (2 if claviger.LONG else 20)),
         "a watch is terminated when its module's token expires",
     )
     print('# ended %.0f ms after its time' % ((time.time() - end) * 1000))
@@ -453,7 +452,7 @@ def naughty_modules():
     )
     seconds = time.monotonic() - begun
     TAP.ok(
-        seconds > 0.9 and (seconds < 3 * claviger.SLOW or not IS_LONG),
+        seconds > 0.9 and (seconds < 3 * claviger.SLOW or not claviger.LONG),
         'a module that hangs is given all of module_timeout',
         seconds,
     )

@@ -14,7 +14,6 @@ from claviger.faults import injection
 from claviger.faults.injection import token_works
 
 TAP = claviger.Tap()
-IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
 
 
 def set_hash(root, name, hashed):
@@ -138,7 +137,7 @@ def check_times(server):
         'a failed login takes the time of a current hash, even for a cheap hash or an unknown user',
         (seconds, cost),
     )
-    if not IS_LONG:
+    if not claviger.LONG:
         return
     # in turns, because the load of the machine changes
     pairs = [
@@ -178,7 +177,7 @@ def check_first_guess(server):
         'after a start, the login of an unknown user is delayed to the cost of the most expensive hash',
         (nobody, cost),
     )
-    if IS_LONG:
+    if claviger.LONG:
         TAP.ok(
             alice < 3 * nobody,
             'the first failed login takes as long for an expensive hash as for an unknown user',

@@ -2,9 +2,9 @@
 """Without audit_required, a client that outruns the audit is slowed down and
 loses no event, unless the module fails.
 
-A stopped module counts as slow until module_timeout is over.  AUDIT_PAUSE is
-how many seconds it stays stopped after the floods; check-long exceeds the 5 s
-for which the backend of a closed connection waits for its other work.
+A stopped module counts as slow until module_timeout is over.  With LONG=1, it
+stays stopped for 7 s after the floods, which exceeds the 5 s for which the
+backend of a closed connection waits for its other work.
 """
 import collections
 import json
@@ -147,7 +147,7 @@ ahead = lambda: {
     if served[name] > flood[3]
 }
 TAP.equal(
-    wait_until(ahead, float(os.environ.get('AUDIT_PAUSE', 0))),
+    wait_until(ahead, 7 if claviger.LONG else 0),
     {},
     'each flooding client is throttled while the audit module is stopped',
 )

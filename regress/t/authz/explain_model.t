@@ -1,10 +1,9 @@
 #!/usr/bin/python3
 """EXPLAIN ACCESS against real requests, on three members.
 
-Users, roles, limits, abac rules, HBA rules, addresses and requests come from a
-seed (SEED, EXPLAIN_ROUNDS).  An explanation assumes that the client has the
-credentials that its HBA rule asks for, so the real client tries each kind that
-it has.
+Users, roles, limits, abac rules, HBA rules, addresses and requests are
+generated from SEED.  An explanation assumes that the client has the credentials
+that its HBA rule asks for, so the real client tries each kind that it has.
 """
 import collections
 import hashlib
@@ -20,10 +19,9 @@ from claviger import b64, path, write
 from claviger.auth import access, certs
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
-ROUNDS = int(os.environ.get('EXPLAIN_ROUNDS', 4))
+ROUNDS = claviger.scaled(4)
 CASES = 90
-RANDOM = random.Random(SEED)
+RANDOM = random.Random(claviger.SEED)
 
 ROLES = ['r0', 'r1', 'r2', 'r3']
 # the module naughty refuses the user barred, and denies a/secret/ and a/fixed/
@@ -358,7 +356,7 @@ def check_model(members):
         TAP.ok(
             not any(differences),
             'seed %d, round %d: each request has the outcome that EXPLAIN ACCESS predicted'
-            % (SEED, number),
+            % (claviger.SEED, number),
             '\n'.join(list(filter(None, differences))[:5] + hba + abac),
         )
     TAP.equal(

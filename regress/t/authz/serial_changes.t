@@ -3,7 +3,7 @@
 the state, of some serial order.
 
 Each round sends a few random changes of the same users and roles at once.  A
-model then tries all their orders.  Environment: SEED and SERIAL_ROUNDS.
+model then tries all their orders.
 """
 import collections
 import concurrent.futures
@@ -18,8 +18,8 @@ from claviger import Cluster
 from claviger.auth import access
 
 TAP = claviger.Tap()
-RANDOM = random.Random(int(os.environ.get('SEED', 1)))
-ROUNDS = int(os.environ.get('SERIAL_ROUNDS', 80))
+RANDOM = random.Random(claviger.SEED)
+ROUNDS = claviger.scaled(80)
 CHANGES_OF_ROUND = 5
 USERS, ROLES = ['u', 'v'], ['a', 'b']
 ACCESS = {'READ': ['READ'], 'WRITE': ['WRITE'], 'READWRITE': ['READ', 'WRITE']}

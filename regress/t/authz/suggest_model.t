@@ -2,19 +2,18 @@
 """Suggested roles in generated stores that many teams share, judged on keys
 that the server has not seen.
 
-In each world (SEED, SUGGEST_ROUNDS) one period is recorded, and each team gets
-its preselected role.  Then a later period is replayed, with new dates,
-addresses, pod names and UUIDs.  Some teams are idle during the first period,
-and some arrive after it.  Two errors are counted for each kind of application:
-refused requests, and opened keys of other teams.
+In each generated world, one period is recorded, and each team gets its
+preselected role.  Then a later period is replayed, with new dates, addresses,
+pod names and UUIDs.  Some teams are idle during the first period, and some
+arrive after it.  Two errors are counted for each kind of application: refused
+requests, and opened keys of other teams.
 
-SUGGEST_TEAMS and SUGGEST_KEYS make the worlds larger.  With --figures, the test
-only prints the counts, so that it can also run on the BUILDDIR of a release
-without SUGGEST GRANTS.
+--large generates one world with 200 teams.  With --figures, the test only
+prints the counts, so that it can also run on the BUILDDIR of a release without
+SUGGEST GRANTS.
 """
 import collections
 import datetime
-import os
 import random
 import re
 import sys
@@ -25,12 +24,12 @@ import claviger
 from claviger.client import console
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
-ROUNDS = int(os.environ.get('SUGGEST_ROUNDS', 6))
-TEAMS = int(os.environ.get('SUGGEST_TEAMS', 0))
-BUSY_KEYS = int(os.environ.get('SUGGEST_KEYS', 90))
+IS_LARGE = '--large' in sys.argv
+ROUNDS = claviger.scaled(1 if IS_LARGE else 6)
+TEAMS = 200 if IS_LARGE else 0
+BUSY_KEYS = 1100 if IS_LARGE else 90
 ONLY_FIGURES = '--figures' in sys.argv
-RANDOM = random.Random(SEED)
+RANDOM = random.Random(claviger.SEED)
 READ, WRITE, BOTH = ['READ'], ['WRITE'], ['READ', 'WRITE']
 OLD, RECORDED, LATER = range(3)
 WORDS = 'amber birch cedar dune elm fern gale heath iris jade kelp loam moss nettle oak pine quartz reed sage thyme'.split()
@@ -463,7 +462,7 @@ def main():
             RANDOM.setstate(state)
         world.server.stop()
     for kind in [*KINDS, 'all']:
-        print('# seed %d, %s: %s' % (SEED, kind, dict(figures[kind])))
+        print('# seed %d, %s: %s' % (claviger.SEED, kind, dict(figures[kind])))
     if ONLY_FIGURES:
         return TAP.skip('only the figures were wanted')
     TAP.is_empty(

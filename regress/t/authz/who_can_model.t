@@ -2,14 +2,13 @@
 """EXPLAIN WHO CAN, EXPLAIN ACCESS and the tables about access, against real
 requests of all users.
 
-Roles, permissions and memberships come from a seed (SEED, WHO_CAN_ROUNDS).
-Each user tries each way to learn or to change each value.  KEYS has a key in
-each part into which RANGES divide the key space, so the comparison is exact.
+Roles, permissions and memberships are generated from SEED.  Each user tries
+each way to learn or to change each value.  KEYS has a key in each part into
+which RANGES divide the key space, so the comparison is exact.
 """
 import hashlib
 import http.client
 import json
-import os
 import random
 
 import claviger
@@ -17,9 +16,8 @@ from claviger import b64, write
 from claviger.client import console
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
-ROUNDS = int(os.environ.get('WHO_CAN_ROUNDS', 3))
-RANDOM = random.Random(SEED)
+ROUNDS = claviger.scaled(3)
+RANDOM = random.Random(claviger.SEED)
 
 KEYS = ['a/1', 'a/p/1', 'a/p/2', 'a/q/1', 'b/1', 'c/1']
 RANGES = {
@@ -315,7 +313,7 @@ def main():
     check_any_client(sql, root, 'on')
     for number in range(ROUNDS):
         generate(sql, number)
-        check_world(sql, root, 'seed %d, round %d' % (SEED, number))
+        check_world(sql, root, 'seed %d, round %d' % (claviger.SEED, number))
     check_catalogue(sql)
 
     TAP.equal(

@@ -6,8 +6,8 @@ Each application connects either directly or through HAProxy, which puts all its
 clients on shared HTTP/2 connections.  The client logs in again by itself.  So
 an application notices nothing, unless that login is refused too.
 
-Arguments select events by name.  MATRIX_FULL=1 tries all events that need no
-restart, and both token providers.
+Arguments select events by name.  LONG=1 tries all events that need no restart,
+and both token providers.
 """
 import collections
 import copy
@@ -35,7 +35,7 @@ from claviger.auth.credentials import (
 from claviger.workload import goclient
 
 TAP = claviger.Tap()
-IS_FULL = bool(os.environ.get('MATRIX_FULL'))
+IS_FULL = claviger.LONG
 MAIN_EVENTS = [
     'kill of the authenticator',
     'removal of another JWT key',

@@ -2,7 +2,7 @@
 """A service that uses the Go code in doc/clients.md loses nothing when its
 tokens expire.
 
-GO_MODULE names a directory whose go.mod and go.sum select another release of
+An argument names a directory whose go.mod and go.sum select another release of
 the client.
 """
 import json
@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import time
 
 import claviger
@@ -30,7 +31,9 @@ def build():
     os.mkdir(path('go'))
     for name in 'go.mod', 'go.sum':
         shutil.copy(
-            os.path.join(os.environ.get('GO_MODULE', goclient.SOURCE), name),
+            os.path.join(
+                sys.argv[1] if sys.argv[1:] else goclient.SOURCE, name
+            ),
             path('go'),
         )
     shutil.copy(os.path.join(HERE, 'go_token_file.go'), path('go'))

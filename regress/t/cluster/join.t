@@ -78,7 +78,7 @@ def test_limits():
         ),
         'the sender demands no minimum rate',
     )
-    if os.environ.get('CLAVIGER_LONG'):
+    if claviger.LONG:
         TAP.ok(
             claviger.wait_until(
                 lambda: 'has stopped receiving it' in first.log_text(), 600

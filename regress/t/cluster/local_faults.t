@@ -12,10 +12,10 @@ lost, no revoked permission is honored, and the cluster recovers when the cause
 is removed.  During the fault and after it, the probes, the metrics, clav_ctl
 and the table `members` agree with what a client experiences at each member.
 
-CI runs the cases in SAMPLE.  With CLAVIGER_LONG, the test runs all cases, lets
-each fault last longer, and limits the time for which calls may fail.  Arguments
+CI runs the cases in SAMPLE.  With LONG, the test runs all cases, lets each
+fault last longer, and limits the time for which calls may fail.  Arguments
 select cases from all of them.  SEED chooses the victims and the order of the
-faults.  PATIENCE is the number of seconds after which a wait fails.
+faults.
 """
 import contextlib
 import os
@@ -37,9 +37,8 @@ from claviger.storage import volumes
 from claviger.workload import goclient
 
 TAP = claviger.Tap()
-LONG = bool(os.environ.get('CLAVIGER_LONG'))
-SEED = int(os.environ.get('SEED', 1))
-PATIENCE = int(os.environ.get('PATIENCE', 60))
+# the seconds after which a wait fails
+PATIENCE = 60
 TARGETS = {
     'follower': 'a follower',
     'leader': 'the leader',
@@ -53,7 +52,7 @@ SAMPLE = [
 ]
 # two election timeouts, a split vote, and a round of calls
 FAILOVER_SECONDS = 5
-LEAST_FAULT_SECONDS = 12 if LONG else 0
+LEAST_FAULT_SECONDS = 12 if claviger.LONG else 0
 # so many rounds without a failure show that a client is being served
 GOOD_ROUNDS = 4
 STALENESS_SECONDS = 1
@@ -309,7 +308,7 @@ class Case:
             client.end()
             summary = '%s: %s' % (name, client.summary(struck, removed))
             print('# ' + summary.replace('\n', '\n# '))
-            if LONG and self.must_be_served(name):
+            if claviger.LONG and self.must_be_served(name):
                 limit = (
                     FAILOVER_SECONDS
                     + self.fault.detection_seconds * (name != HEALTHY_CLIENT)
@@ -546,7 +545,7 @@ def run_fault(name, size, targets):
                 cluster,
                 name,
                 target,
-                random.Random('%d %s %s' % (SEED, name, target)),
+                random.Random('%d %s %s' % (claviger.SEED, name, target)),
             )
             try:
                 if not case.run():
@@ -584,7 +583,7 @@ def selected_cases(words):
         sys.exit(
             'unknown: %s\nfaults: %s' % (' '.join(unknown), ' '.join(FAULTS))
         )
-    if not words and not LONG:
+    if not words and not claviger.LONG:
         return SAMPLE
     cases = [
         (
@@ -599,7 +598,7 @@ def selected_cases(words):
         for name in among(FAULTS)
         for size in among((3, 5))
     ]
-    random.Random(SEED).shuffle(cases)
+    random.Random(claviger.SEED).shuffle(cases)
     return [case for case in cases if case[2]]
 
 
@@ -611,7 +610,7 @@ def main():
         volumes.enter_namespace(TAP)
     else:
         cases = [case for case in cases if not FAULTS[case[0]].needs_mounts]
-    print('# SEED=%d' % SEED)
+    print('# SEED=%d' % claviger.SEED)
     problem = goclient.build()
     if TAP.ok(
         not problem, "the program that uses etcd's Go client is built", problem

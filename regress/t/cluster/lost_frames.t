@@ -2,11 +2,10 @@
 """A client is served although a request between members, or its reply, is lost.
 
 A request that nobody repeats fails after request_timeout, which is seven
-election timeouts.  With CLAVIGER_LONG the test also demands that no client
-waits much longer than one election timeout.
+election timeouts.  With LONG the test also demands that no client waits much
+longer than one election timeout.
 """
 import concurrent.futures
-import os
 import time
 
 import claviger
@@ -16,7 +15,6 @@ from claviger.server.catchup import forget_log
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)
-IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
 ELECTION_SECONDS = 1
 # Losing all frames for this time makes sure that neither a heartbeat nor a
 # third member stands in for the client's frame.
@@ -67,7 +65,7 @@ def check_wait(what, seconds, timeouts):
     """In check-long, a wait may exceed so many election timeouts by half of
     one."""
     print('# %s: %.2f s' % (what, seconds))
-    if IS_LONG:
+    if claviger.LONG:
         TAP.ok(
             seconds < (timeouts + 0.5) * ELECTION_SECONDS,
             '%s waits for about %d s at most'

@@ -337,7 +337,7 @@ def main():
     test_audit_everywhere(cluster)
     test_module(cluster)
     test_keys(cluster)
-    if os.environ.get('CLAVIGER_LONG'):
+    if claviger.LONG:
         test_stopped_worker(cluster)
     cluster.kill9()
     TAP.done()

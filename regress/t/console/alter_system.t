@@ -4,7 +4,7 @@ log in, put, and reset it.
 
 For each alterable number of guclist.h, the test searches for the lowest and the
 highest value that is accepted.  CI tries all lowest values together, and all
-highest.  ALTER_ROUNDS=N adds each value alone, and N random combinations.
+highest.  LONG=1 adds each value alone, and 30 random combinations.
 """
 import os
 import random
@@ -16,7 +16,7 @@ from claviger.client import console
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-ROUNDS = int(os.environ.get('ALTER_ROUNDS', 0))
+ROUNDS = claviger.scaled(30) if claviger.LONG else 0
 REFUSED = '22023'
 LIMITS = {
     'INT64_MIN': 1 - 2**63,
@@ -37,7 +37,7 @@ with open(
         r'(?m)^GUC_(?:INT|BOOL|STRING)\((\w+), (?:(\S+), (\S+), (\S+), "\w*", GUC)?',
         file.read(),
     )
-random.seed(int(os.environ.get('SEED', 1)))
+random.seed(claviger.SEED)
 
 
 def alter(name, value=None):

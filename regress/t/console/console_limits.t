@@ -3,8 +3,7 @@
 clients that do not read, ended sessions, taken ports, and a restart of the raft
 worker.
 
-CLAVIGER_LONG=1 also measures how long it takes to cancel a query and to kill a
-session.
+LONG=1 also measures how long it takes to cancel a query and to kill a session.
 """
 import contextlib
 import os
@@ -31,7 +30,7 @@ def cpu_ticks(pid):
 def check_time(began, seconds, name):
     """A measurement, which needs an idle machine."""
     took = time.monotonic() - began
-    if os.environ.get('CLAVIGER_LONG'):
+    if claviger.LONG:
         TAP.ok(took < seconds * claviger.SLOW, name, '%.2f s' % took)
 
 

@@ -3,7 +3,6 @@
 clocks is right, or is refused."""
 import concurrent.futures
 import datetime
-import os
 import random
 import re
 import time
@@ -14,7 +13,6 @@ from claviger.storage import archives
 from claviger.storage.restores import refusal, stopped
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
 HOUR = 3600
 OFFSETS = [
     sign * size
@@ -334,11 +332,11 @@ def check_exact(members, base, writes, name):
 def test_minority_jumps(members, base):
     """The archiving member's clock jumps right before each write, while it is
     the leader and while it is not."""
-    rng, writes = random.Random(SEED), []
+    rng, writes = random.Random(claviger.SEED), []
     for leader in members[:2]:
         lead(leader)
         wait_readings(leader)
-        for _ in range(int(os.environ.get('ROUNDS', 4))):
+        for _ in range(claviger.scaled(4)):
             members[0].set_clock(rng.choice(OFFSETS))
             writes.append(
                 timed_write(rng.choice([members[0], rng.choice(members)]))

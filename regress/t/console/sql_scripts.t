@@ -6,19 +6,21 @@ of PostgreSQL's pg_regress.
 
 Each script has a server of its own, and runs with the simple and with the
 extended protocol.  Both must give the text in regress/data/console/expected.
-CONSOLE_ACCEPT=1 writes that text anew: read the difference.
+--accept writes that text anew: read the difference.  Other arguments select
+scripts by name.
 """
 import concurrent.futures
 import difflib
 import os
+import sys
 
 import claviger
 from claviger.client import console
 
 TAP = claviger.Tap()
 DIRECTORY = os.path.join(claviger.TOP, 'regress', 'data', 'console')
-ONLY = os.environ.get('CONSOLE_ONLY', '').split()
-ACCEPT = 'CONSOLE_ACCEPT' in os.environ
+ONLY = [word for word in sys.argv[1:] if word != '--accept']
+ACCEPT = '--accept' in sys.argv
 
 
 def read(*path):

@@ -2,11 +2,12 @@
 """The examples of doc/console.md, statements.md and restore-keys.md print what
 the pages say, and the list of tables is complete.
 
-CONSOLE_ACCEPT=1 writes both into the pages: read the difference.
+--accept writes both into the pages: read the difference.
 """
 import difflib
 import os
 import re
+import sys
 
 import claviger
 from claviger import Stream, wait_until
@@ -93,7 +94,7 @@ def check_page(name):
         + '\n',
         fresh,
     )
-    if 'CONSOLE_ACCEPT' in os.environ:
+    if '--accept' in sys.argv:
         with open(os.path.join(claviger.TOP, 'doc', name), 'w') as file:
             file.write(fresh)
     else:

@@ -4,10 +4,8 @@
 doc/certificates.md.
 
 The organization's root CA has an intermediate for the cluster, and another for
-somebody else.  A shell function stands in for Vault, unless REAL_PROVIDERS is
-set.
+somebody else.  A shell function stands in for Vault, unless LONG is set.
 """
-import os
 import re
 
 import claviger
@@ -15,7 +13,7 @@ from claviger.deployment import document, minihosts, production
 from claviger.harness import conda
 
 TAP = claviger.Tap()
-IS_REAL = bool(os.environ.get('REAL_PROVIDERS'))
+IS_REAL = claviger.LONG
 if IS_REAL:
     conda.provide('vault', 'vault')
 ADMIN = minihosts.Machines(TAP, production.NAMES[1:])

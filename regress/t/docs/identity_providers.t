@@ -6,8 +6,8 @@ init --auth.
 A client of every source keeps a watch and a lease, and logs in again and again,
 while each source in turn is added, hangs, rotates its keys and is removed.  The
 rules are used as printed, except for the directory of their files and, with
-slapd, the matching rule for nested groups.  With REAL_PROVIDERS=1, real
-products replace most of the stand-ins.
+slapd, the matching rule for nested groups.  With LONG=1, real products replace
+most of the stand-ins.
 """
 import concurrent.futures
 import contextlib
@@ -25,7 +25,7 @@ from claviger.auth.providers import AUDIENCE, PASSWORD, Issuer
 from claviger.deployment import document
 
 TAP = claviger.Tap()
-IS_REAL = bool(os.environ.get('REAL_PROVIDERS'))
+IS_REAL = claviger.LONG
 if IS_REAL:
     realproviders.install()
 document.use_own_network(TAP, own_mounts=True)

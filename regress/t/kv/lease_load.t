@@ -3,7 +3,7 @@
 """Many leases that end at one time, and floods of keepalives: others go on, and
 memory does not grow.
 
-LEASES: how many end at one time (default 10000)."""
+SCALE multiplies the 10000 leases that expire at the same time."""
 import os
 import signal
 import subprocess
@@ -18,7 +18,7 @@ from claviger.harness import privileges
 
 TAP = claviger.Tap()
 KV, LE = 'etcdserverpb.KV/', 'etcdserverpb.Lease/'
-LEASES = int(os.environ.get('LEASES', '10000'))
+LEASES = claviger.scaled(10000)
 RATE = 1000
 
 

@@ -4,18 +4,16 @@
 """A large encrypted store under a storage limit, with 100 000 leases and 100
 000 permissions.
 
-STORE_MB is the size of the values (default 1000).  The server needs about twice
-as much memory, and twice as much disk space.  A probe keeps changing a key, a
-lease and a role, so that each checkpoint rewrites their tables.  The test
-prints the probe's longest wait and the raft worker's largest heap in each
-phase.  To see whether a pause grows with the store, compare two sizes on a
-quiet machine:
+The values take 1000 MB times SCALE.  The server needs about twice as much
+memory, and twice as much disk space.  A probe keeps changing a key, a lease and
+a role, so that each checkpoint rewrites their tables.  The test prints the
+probe's longest wait and the raft worker's largest heap in each phase.  To see
+whether a pause grows with the store, compare two sizes on a quiet machine:
 
-    STORE_MB=8000 BUILDDIR=$PWD/build-release regress/t/limits/large_store.t
+    SCALE=8 BUILDDIR=$PWD/build-release regress/t/limits/large_store.t
 """
 import concurrent.futures
 import contextlib
-import os
 import subprocess
 import time
 
@@ -25,7 +23,7 @@ from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
 VALUE_BYTES = 1000
-NKEYS = int(os.environ.get('STORE_MB', 1000)) * 1000
+NKEYS = claviger.scaled(1000) * 1000
 NLEASES, NROLES, NPERMISSIONS = 100000, 1000, 100000
 NOVERWRITES = 200000
 TIMEOUT = 1800

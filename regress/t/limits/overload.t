@@ -3,16 +3,15 @@
 """A user within its share of connections and memory is served, whatever other
 clients do.
 
-Three attacks and three honest loads run against a small server.  With
-CLAVIGER_LONG they run against larger ones, with more honest loads.  No client
-repeats a request.  Arguments select cases by name.
+Three attacks and three honest loads run against a small server.  With LONG they
+run against larger ones, with more honest loads.  No client repeats a request.
+Arguments select cases by name.
 """
 import collections
 import concurrent.futures
 import contextlib
 import http.client
 import json
-import os
 import re
 import selectors
 import socket
@@ -30,7 +29,6 @@ from claviger.client.rpc import padded_txn
 from claviger.faults.cgroup import MIB
 
 TAP = claviger.Tap()
-LONG = bool(os.environ.get('CLAVIGER_LONG'))
 HONEST, BALANCER, PROBER, ATTACKER = (
     '127.0.0.1',
     '127.0.0.2',
@@ -64,7 +62,7 @@ class SharedServer(claviger.Server):
     """A server whose users may read and write all keys below "/"."""
 
     MEMBER_DEFAULTS = ['--auth-token-ttl=3600'] + (
-        [] if LONG else ['--backend-nice=0']
+        [] if claviger.LONG else ['--backend-nice=0']
     )
 
     def set_up(self, mib, nusers, args):
@@ -470,7 +468,7 @@ def shared_address(mib, n, first_bytes=IDLE_HTTP, kind='connections'):
             probing(server, when),
         ):
             wait_full(server, 'idle unauthenticated ' + kind)
-            for _ in range(3 if LONG else 1):
+            for _ in range(3 if claviger.LONG else 1):
                 all_succeed(
                     'new clients log in ' + when,
                     server.log_in,
@@ -773,7 +771,7 @@ def many_watchers():
         server.check_nobody_closed('when 200 users receive 1 MB each')
 
 
-if LONG:
+if claviger.LONG:
     CASES = [
         (large_reads, 256, 80, 40),
         (large_reads, 384, 80, 80),

@@ -3,7 +3,6 @@
 """Writes that fail, and large ones that change nothing, get the result that
 apply would give, but no log entry."""
 import collections
-import os
 import random
 
 import grpc
@@ -15,8 +14,7 @@ from claviger.client import rawgrpc
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
-RANDOM = random.Random(SEED)
+RANDOM = random.Random(claviger.SEED)
 CASES = 500
 SKIP = ('precheck-skip', 'error:5')
 LARGE = b'x' * 2000
@@ -162,7 +160,7 @@ def test_against_apply(member):
     TAP.is_empty(
         differences[:1],
         'seed %d: errors and responses without a log entry equal those of apply'
-        % SEED,
+        % claviger.SEED,
     )
     TAP.equal(
         entries_of(member, 'ann') - before,

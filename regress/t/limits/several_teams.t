@@ -8,8 +8,8 @@ makes changes on connections that the ledger closes.  The others must see no
 error, every change must have its audit event, and refusals must not fill any
 volume.
 
-TEAMS_SECONDS is how long the refused requests are retried, and AUDIT_REQUIRED
-is the value of that setting.
+The refused requests are retried for 5 s times SCALE.  --audit-required turns on
+that setting of the servers.
 """
 import collections
 import contextlib
@@ -19,6 +19,7 @@ import json
 import os
 import re
 import ssl
+import sys
 import threading
 import time
 import types
@@ -34,7 +35,7 @@ from claviger.deployment.minihosts import HOSTS
 
 TAP = claviger.Tap()
 ADMIN = minihosts.Machines(TAP)
-SECONDS = float(os.environ.get('TEAMS_SECONDS', 5))
+SECONDS = claviger.scaled(5)
 VARIABLES, LIMITS, FILES, APPLY, CERTIFICATES, USE = document.blocks(
     'recipes.md', 'Several teams'
 )
@@ -661,7 +662,8 @@ ADMIN.start(
         [
             '--memory-limit=384MiB --quota-backend-bytes=48MiB',
             f'--max-leases-per-user={MAX_LEASES}',
-            '--audit-required=' + os.environ.get('AUDIT_REQUIRED', 'false'),
+            '--audit-required='
+            + ('true' if '--audit-required' in sys.argv else 'false'),
             *claviger.CHEAP_LOGINS,
         ]
     ),

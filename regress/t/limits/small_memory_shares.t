@@ -2,13 +2,14 @@
 """With the default quota and little memory, users leave room for root, and
 users who may write no key leave room for all.
 
-MEMORY_MIB: the members' memory_limit (default 128).  Without it, the floods of
-leases and logins meet a store of 16 MB, to be short.  Only check-long runs all
-cases.
+An argument sets the members' memory_limit in MiB (default 128).  Without it,
+the floods of leases and logins meet a store of 16 MB, to be short.  Only
+check-long runs all cases.
 """
 import hashlib
 import itertools
 import os
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
@@ -19,11 +20,10 @@ from claviger.storage.volumes import error_of
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
 MEMORY = [
-    '--memory-limit=%sMiB' % os.environ.get('MEMORY_MIB', '128'),
+    '--memory-limit=%sMiB' % (sys.argv[1] if sys.argv[1:] else 128),
     '--auth-token-ttl=3600',
 ]
-TINY = MEMORY + ['--shared-memory-size=16MB'] * ('MEMORY_MIB' not in os.environ)
-LONG = bool(os.environ.get('CLAVIGER_LONG'))
+TINY = MEMORY + ['--shared-memory-size=16MB'] * (not sys.argv[1:])
 NUMBERS = itertools.count()
 
 
@@ -118,7 +118,7 @@ def test_reserve():
         ('long keys', 3000, 0, 16),
         ('empty values', 0, 0, 128),
     ]
-    for case in cases if LONG else cases[:1]:
+    for case in cases if claviger.LONG else cases[:1]:
         user_fills_memory(cluster[0], token, *case)
     TAP.like(
         cluster[0].log_text(),
@@ -145,7 +145,7 @@ def test_users_without_roles():
             until_refused(
                 large, 'Lease/LeaseGrant', token, lambda: dict(TTL=9000), 64
             )
-            for token in (tokens if LONG else tokens[:1])
+            for token in (tokens if claviger.LONG else tokens[:1])
         )
     )
     TAP.equal(
@@ -292,7 +292,7 @@ def test_small_minority():
 
 test_reserve()
 test_users_without_roles()
-if LONG:
+if claviger.LONG:
     test_names_of_a_module()
     test_small_minority()
 TAP.done()

@@ -445,7 +445,7 @@ def streams(server):
         ([], 4000),
         "a watch stream ends with the client's Close code",
     )
-    if os.environ.get('CLAVIGER_LONG'):
+    if claviger.LONG:
         TAP.ok(
             time.time() - began < 4 * SLOW,
             'a watch stream answers a Close without waiting for the close timeout',

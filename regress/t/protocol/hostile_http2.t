@@ -6,9 +6,8 @@ Each attack has a connection, and so a backend, of its own.  It must end with
 the connection closed, or leave it with bounded memory and no busy loop; the
 honest client, a process of its own, must be served all the time.
 
-Environment: CLAVIGER_SLOW=N allows N times the time (sanitizers have their own
-default, see claviger.py); CLAVIGER_HOSTILE=name,... runs these attacks only;
-CLAVIGER_LONG=1 adds the limits on elapsed time, which need an idle machine.
+Arguments select attacks by name; "other" selects those that are not in ATTACKS.
+LONG=1 adds the limits on elapsed time, which need an idle machine.
 """
 import atexit
 import fcntl
@@ -50,7 +49,7 @@ from claviger.client.rawhttp2 import (
 )
 
 SLOW = claviger.SLOW
-IS_TIMED = bool(os.environ.get('CLAVIGER_LONG'))
+IS_TIMED = claviger.LONG
 # RssAnon of an attacked backend; sanitizers keep freed memory and red zones
 MB = 1024 * 1024
 MEMORY = 5 if claviger.SANITIZER else 1
@@ -875,7 +874,7 @@ def run_half_open(target):
     target.check_honest('half-open connections', began)
 
 
-WANTED = [n for n in os.environ.get('CLAVIGER_HOSTILE', '').split(',') if n]
+WANTED = sys.argv[1:]
 for tls in (False, True):
     target = Target(tls)
     for name, attack, limit_mb, options in ATTACKS:

@@ -2,7 +2,7 @@
 """After a power cut and a start, the archive has every entry that the server
 has (see recovery/power_cut.t).
 
-POWER_CUTS: how many (default 4).  SEED: of moments and losses.
+SCALE multiplies the 4 cuts.  SEED chooses the moments and the losses.
 """
 import os
 import random
@@ -20,7 +20,7 @@ if claviger.SANITIZER:
     sys.exit()
 
 TAP = claviger.Tap()
-rng = random.Random(int(os.environ.get('SEED', '1')))
+rng = random.Random(claviger.SEED)
 one = Cluster(1, ['--archive-timeout=200ms'])[0]
 # within the data directory, so that the journal has it too
 ARCHIVE = os.path.join(one.data, '.archive')
@@ -44,11 +44,7 @@ one.kill9()
 del one.env['LD_PRELOAD']
 
 records = list(powercut.records(JOURNAL))
-moments = set(
-    rng.choices(
-        range(first, len(records)), k=int(os.environ.get('POWER_CUTS', '4'))
-    )
-)
+moments = set(rng.choices(range(first, len(records)), k=claviger.scaled(4)))
 disk = powercut.Disk(one.data)
 for number, record in enumerate(records):
     disk.replay(record)

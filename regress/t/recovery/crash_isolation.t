@@ -5,8 +5,8 @@ own connection and nothing else: others do not notice, a watcher beside it sees
 every change once and in order, and its slot, pin, rings and watched ranges can
 be used again.  If the authenticator dies, clients that are logged in go on.
 
-ISOLATION_KILLS: how many backends die at random (default 200); as many again
-die at named points.
+SCALE multiplies the 200 backends that die at random, and the 200 that die at
+named points.
 """
 import collections
 import os
@@ -27,7 +27,7 @@ from claviger.faults import injection
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
-KILLS = int(os.environ.get('ISOLATION_KILLS', '200'))
+KILLS = claviger.scaled(200)
 CONNECTIONS = 48
 LOAD = 8
 VALUE = b'v' * 300
@@ -63,7 +63,7 @@ IN_GATEWAY = [
 ]
 ALL = AT_START + IN_PUT + IN_LOGIN + IN_STREAMS + IN_GATEWAY + AT_END
 CRASHES = ('kill', 'abort')
-random.seed(int(os.environ.get('SEED', '1')))
+random.seed(claviger.SEED)
 
 
 PUT, RANGE, LOGIN = (

@@ -2,8 +2,8 @@
 """Power cuts during a conversion, a rotation, and the rewrite after it (see
 recovery/power_cut.t).
 
-POWER_CUTS: how many in each of them (default 8), if it has so many steps.
-SEED: of moments and losses.
+Each of them is cut 8 times SCALE, but at most once at each step.  SEED chooses
+the moments and the losses.
 """
 import os
 import random
@@ -29,7 +29,7 @@ if claviger.SANITIZER:
     sys.exit()
 
 TAP = claviger.Tap()
-rng = random.Random(int(os.environ.get('SEED', '1')))
+rng = random.Random(claviger.SEED)
 STEPS = (
     powercut.CREATE,
     powercut.SYNC_END,
@@ -70,9 +70,7 @@ def rewrite(one):
 def cut_power(one, numbers, name):
     records = list(powercut.records(one.journal))
     steps = [number for number in numbers if records[number][0] in STEPS]
-    moments = rng.sample(
-        steps, min(len(steps), int(os.environ.get('POWER_CUTS', '8')))
-    )
+    moments = rng.sample(steps, min(len(steps), claviger.scaled(8)))
     one.env.pop('LD_PRELOAD', None)
     disk = powercut.Disk(one.data)
     problems = list(powercut.missing_syncs(one.journal, one.data))

@@ -7,9 +7,10 @@ acknowledged is there afterwards, nothing hangs, and no slot or descriptor is
 lost.  The same holds if a call fails while the tables make a checkpoint or move
 a run, and they write nothing after a failed sync.
 
-SWEEP: how many n of each sweep in a running server (default 12, spread
-evenly; a quarter of it in sweeps over starts), or "all".
-SWEEP_ONLY: names of sweeps, with commas between them.
+A sweep in a running server tries 12 evenly spread values of n, and a sweep over
+starts a quarter as many.  SCALE multiplies that number, and LONG=1 tries every
+n.  Arguments select the sweeps whose names contain one of them, such as
+"worker".
 """
 import contextlib
 import http.client
@@ -29,12 +30,8 @@ from claviger.faults import injection
 from claviger.faults.injection import children
 
 TAP = claviger.Tap()
-SWEEP = os.environ.get('SWEEP', '12')
-ONLY = (
-    os.environ.get('SWEEP_ONLY', '').split(',')
-    if os.environ.get('SWEEP_ONLY')
-    else []
-)
+SAMPLES = claviger.scaled(12)
+ONLY = sys.argv[1:]
 SHIM = os.path.join(claviger.BUILDDIR, 'fault', 'failnth.so')
 ARGS = [
     '--argon2-memory=64',
@@ -461,9 +458,9 @@ class Sweep:
         return {'spared': (self.server.process.pid, worker)}
 
     def numbers(self, total, share=1):
-        if SWEEP == 'all' or total <= int(SWEEP) // share:
+        if claviger.LONG or total <= SAMPLES // share:
             return range(1, total + 1)
-        n = max(1, int(SWEEP) // share)
+        n = max(1, SAMPLES // share)
         return sorted({1 + (2 * i + 1) * total // (2 * n) for i in range(n)})
 
     def report(self, name, numbers, fired, total):

@@ -6,9 +6,11 @@ also those through the JSON gateway, revisions have no gap, users and
 permissions are as acknowledged, tokens are invalid, leases and what hangs on
 them are as acknowledged; a watcher has seen every revision once and in order.
 
-KILL_POINT_SEEDS: how often each point (default 1).
-KILL_POINT_MODES: all (everything dies) and worker (the raft worker alone);
-by default each point takes one of them in turn.
+    kill_points.t [all] [worker] [POINT ...]
+
+"all" kills every process, and "worker" only the raft worker.  By default, the
+points alternate between the two.  SCALE is the number of passes over the
+points.
 """
 import contextlib
 import http.client
@@ -16,6 +18,7 @@ import itertools
 import os
 import random
 import signal
+import sys
 import threading
 import time
 
@@ -30,9 +33,9 @@ from claviger.workload import leasework
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
-SEEDS = int(os.environ.get('KILL_POINT_SEEDS', '1'))
-MODES = os.environ.get('KILL_POINT_MODES', '').split()
-ONLY = os.environ.get('KILL_POINT_ONLY', '').split()
+SEEDS = claviger.scaled(1)
+MODES = [word for word in sys.argv[1:] if word in ('all', 'worker')]
+ONLY = [word for word in sys.argv[1:] if word not in MODES]
 
 # passed by the raft worker at work
 RUNNING = '''log-before-write log-after-write log-before-sync log-after-sync log-before-rename log-renamed

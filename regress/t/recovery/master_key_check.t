@@ -27,11 +27,10 @@ def metric():
     return found and int(found[1])
 
 
-def check(name, change, value, message=''):
+def check(name, change, value, message='', reload=True):
     position = os.path.getsize(member.log)
     change()
-    # check-long waits for the periodic check once
-    if not os.environ.pop('AWAIT_KEY_CHECK', None):
+    if reload:
         member.process.send_signal(signal.SIGHUP)
     TAP.ok(
         wait_until(
@@ -50,11 +49,13 @@ TAP.ok(
     wait_until(lambda: metric() == 1),
     'the metric shows that the master key is available',
 )
+# check-long waits for the periodic check once
 check(
     'a deleted key file is reported',
     lambda: os.unlink(PATH),
     0,
     'does not exist',
+    reload=not claviger.LONG,
 )
 check(
     'an unreadable key file is reported',

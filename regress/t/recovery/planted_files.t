@@ -8,8 +8,8 @@ with the same ids: one unencrypted, and one under another master key.  After
 each attack a program must refuse with a message, or show the same state as
 without the attack.  Nothing outside the directory may change.
 
-CLAVIGER_LONG=1 combines all programs, attacks and paths.  ONLY=regex selects
-among those cases.
+LONG=1 combines all programs, attacks and paths.  An argument is a regular
+expression that selects among those cases.
 """
 import contextlib
 import glob
@@ -17,6 +17,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 
 import grpc
 
@@ -36,8 +37,8 @@ from claviger.storage.encryption import (
 TAP = claviger.Tap()
 if not privileges.may_trace(TAP, 'the whole test'):
     TAP.done()
-ONLY = os.environ.get('ONLY')
-LONG = os.environ.get('CLAVIGER_LONG') or ONLY
+ONLY = sys.argv[1] if sys.argv[1:] else None
+LONG = claviger.LONG or ONLY
 members = archives.archiving(
     1, ['--heartbeat-interval=20', '--election-timeout=200']
 )

@@ -7,9 +7,8 @@ watchers, one of them through the gateway, have seen every revision from the
 first to the last once and in order; leases and what hangs on them are as
 acknowledged.
 
-RANDOM_KILLS: how often (default 8).  SEED: of the moments.
+SCALE multiplies the 8 kills.  SEED chooses the moments.
 """
-import os
 import random
 import time
 
@@ -20,8 +19,7 @@ from claviger.workload.leasework import User, check, revoke_long, state_of
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
-KILLS = int(os.environ.get('RANDOM_KILLS', '8'))
-SEED = int(os.environ.get('SEED', '1'))
+KILLS = claviger.scaled(8)
 # small, so that rotation, recycling and checkpoints are met as well
 ARGS = [
     '--raft-log-segment-bytes=1048576',
@@ -32,7 +30,7 @@ ARGS = [
 
 
 def main():
-    random.seed(SEED)
+    random.seed(claviger.SEED)
     server = claviger.Server(args=ARGS).start()
     followers = [
         Follower(server).begin(),

@@ -15,7 +15,7 @@ from claviger.faults import injection
 
 TAP = claviger.Tap()
 KV = 'etcdserverpb.KV/'
-ROUNDS = int(os.environ.get('RESTART_ROUNDS', '5'))
+ROUNDS = claviger.scaled(5)
 
 
 def log_in(server, name, password):

@@ -3,7 +3,7 @@
 """clav_bench: every operation, with and without TLS and token, against this
 server and Debian's etcd; what it reports, and what it says when it cannot.
 
-CLAVIGER_LONG=1 also runs regress/bench/benchmark --small as a whole.
+LONG=1 also runs regress/bench/benchmark --small as a whole.
 """
 import atexit
 import json
@@ -364,8 +364,8 @@ for wrong in (
         stderr,
     )
 
-if os.environ.get('CLAVIGER_LONG'):
-    program = os.path.join(claviger.TOP, 'regress', 'bench', 'benchmark')
+if claviger.LONG:
+    program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
     page = os.path.join(certificates.name, 'speed.md')
     with open(program) as file:
         all_sections = file.read().count('\n@section(')

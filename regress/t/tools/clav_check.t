@@ -3,8 +3,8 @@
 that starts on the same files.
 
 recovery/damaged_tables.t damages the files of the tables.
-CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses
-them.
+LONG=1 adds 200 cases of random damage and 25 kills under load, which SEED
+chooses.
 """
 import collections
 import glob
@@ -41,7 +41,7 @@ TAP = claviger.Tap()
 SERVER = claviger.Server([*claviger.CHEAP_LOGINS, *ARGS], console=True)
 DATA = SERVER.data
 TEMP = SERVER.dir + '/temp'
-RANDOM = random.Random(int(os.environ.get('SEED', 1)))
+RANDOM = random.Random(claviger.SEED)
 
 
 def check(**more):
@@ -731,8 +731,8 @@ def main():
     check_spool()
     check_other_user()
     check_cluster()
-    check_random_damage(int(os.environ.get('CHECK_DAMAGES', 0)))
-    check_random_kills(int(os.environ.get('CHECK_KILLS', 0)))
+    check_random_damage(claviger.scaled(200) if claviger.LONG else 0)
+    check_random_kills(claviger.scaled(25) if claviger.LONG else 0)
     TAP.done()
 
 

@@ -1,6 +1,10 @@
 #!/usr/bin/python3
-"""Data moves from etcd to Claviger and back, and clients see the same."""
+"""Data moves from etcd to Claviger and back, and clients see the same.
+
+Arguments select other snapshots in regress/data/etcd, such as 3.7-full.
+"""
 import os
+import sys
 import urllib.request
 
 import claviger
@@ -361,9 +365,9 @@ def test_own_bucket(ours, unchanged, changed):
     server.kill9()
 
 
-for sample_name in os.environ.get(
-    'ETCD_SAMPLES', '3.4-full 3.5-compacted 3.6-compacted 3.7-compacted'
-).split():
+for sample_name in (
+    sys.argv[1:] or '3.4-full 3.5-compacted 3.6-compacted 3.7-compacted'.split()
+):
     test_sample(sample_name)
 test_cluster()
 test_directory()

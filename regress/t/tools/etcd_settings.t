@@ -10,8 +10,8 @@ in doc/operations.md.
 
 data/etcd/settings.json has the flags of etcd 3.4 and 3.7, and the cases that
 both refuse.
-    CLAVIGER_LONG=1             start Claviger with each case, and ask the etcd in PATH again
-    SETTINGS_RECORD='ETCD ...'  ask these programs about new refusals, and rewrite the file
+    LONG=1             start Claviger with each case, and ask the etcd in PATH again
+    --record ETCD ...  ask these programs about new refusals, and rewrite the file
 """
 import concurrent.futures
 import functools
@@ -22,6 +22,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 
 import claviger
@@ -31,8 +32,7 @@ from claviger.deployment import document
 TAP = claviger.Tap()
 PROGRAM = claviger.program('claviger')
 RECORD = os.path.join(claviger.TOP, 'regress', 'data', 'etcd', 'settings.json')
-RECORDED_PROGRAMS = os.environ.get('SETTINGS_RECORD', '').split()
-IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
+RECORDED_PROGRAMS = sys.argv[2:] if sys.argv[1:2] == ['--record'] else []
 WORK = claviger.path('work')
 
 # (values of a flag, values in YAML); the first of each is an ordinary one
@@ -471,7 +471,7 @@ def etcd_refuses(programs, case, flag):
 
 
 def main():
-    if IS_LONG or RECORDED_PROGRAMS:
+    if claviger.LONG or RECORDED_PROGRAMS:
         document.use_own_network(TAP)
     authority = certs.Authority(WORK)
     authority.issue('server')
@@ -529,7 +529,7 @@ def main():
         ],
         'each exception in the manual is triggered by a test case',
     )
-    if IS_LONG:
+    if claviger.LONG:
         TAP.is_empty(
             [
                 name_of(case)

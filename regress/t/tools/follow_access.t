@@ -8,8 +8,8 @@ credential and from three addresses.  Each difference between two servers must
 be in the dry run's report, and each login that the report names must really
 differ.  Every third Claviger is made by `clav_ctl init --etcd-config`.
 
-SEED, ACCESS_ROUNDS   the first round, and the number of rounds
-SWITCH_FROM           the path of another etcd than Debian's, with its etcdutl beside it
+SEED is the number of the first round, and SCALE multiplies the number of
+rounds.
 """
 import collections
 import datetime
@@ -37,9 +37,6 @@ document.use_own_network(TAP)
 os.system(
     'ip address add 10.1.0.1/32 dev lo; ip address add 10.2.0.1/32 dev lo'
 )
-if 'SWITCH_FROM' in os.environ:
-    etcd.PROGRAM = os.environ['SWITCH_FROM']
-    migration.ETCDUTL = etcd.PROGRAM + 'utl'
 
 # a client that dials one of these addresses also comes from it
 ADDRESSES = '127.0.0.1', '10.1.0.1', '10.2.0.1'
@@ -613,11 +610,10 @@ def test_round(seed):
     )
 
 
-FIRST = int(os.environ.get('SEED', 1))
 # two rare cases: from optional certificates to an etcd that ignores them, and a
 # trust rule in front of a rule for certificates
 for each in [
-    *range(FIRST, FIRST + int(os.environ.get('ACCESS_ROUNDS', 6))),
+    *range(claviger.SEED, claviger.SEED + claviger.scaled(6)),
     204,
     308,
 ]:

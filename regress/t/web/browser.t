@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 """The web console in Chromium, on a cluster of three."""
-import os
 import random
 import re
 
@@ -14,7 +13,6 @@ from claviger.client.browser import Browser
 from claviger.workload.company import Company
 
 TAP = claviger.Tap()
-SEED = int(os.environ.get('SEED', 1))
 MARKUP = '<img src=x onerror=alert(1)><b>\'";--\u202e'
 
 
@@ -367,7 +365,7 @@ def test_values():
         'saving JSON keeps the original formatting apart from the edit',
     )
 
-    chance = random.Random(SEED)
+    chance = random.Random(claviger.SEED)
     atoms = ['1e999', '-0.0', '{}', '[ ]', '"\\\\"', '" ,: \'"', text, '"é"']
     values = (
         [chance.randbytes(n) for n in range(40)]
@@ -1188,7 +1186,7 @@ def test_markup():
 def test_keys_against_the_server():
     """Random bytes go through the page's quoting and parsing, and through its
     tree."""
-    chance = random.Random(SEED)
+    chance = random.Random(claviger.SEED)
     parts = [
         b'/',
         b'/',

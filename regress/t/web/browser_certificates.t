@@ -3,11 +3,12 @@
 """Chromium opens the web console of doc/production.md's cluster after a move
 from mutual TLS, as doc/web.md says.
 
-SCREENSHOTS=DIR saves a picture.
+If an argument names a directory, the test saves a picture there.
 """
 import contextlib
 import os
 import re
+import sys
 
 from selenium.common.exceptions import WebDriverException
 
@@ -118,11 +119,9 @@ def test_browser():
                 'ann',
                 'the certificate logs its user in at ' + url,
             )
-        if os.environ.get('SCREENSHOTS'):
+        if sys.argv[1:]:
             browser.settle()
-            browser.driver.save_screenshot(
-                os.environ['SCREENSHOTS'] + '/web-certificate.png'
-            )
+            browser.driver.save_screenshot(sys.argv[1] + '/web-certificate.png')
 
 
 test_messages()

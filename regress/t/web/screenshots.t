@@ -3,10 +3,13 @@
 # Each view of the web console with 100 000 keys, wide and narrow, light and
 # dark: nothing overflows, and all text can be read.
 #
-# SCREENSHOTS=DIR saves the pictures.  `make screenshots` renews those of the
-# manual.
+#     screenshots.t [DIRECTORY [SECONDS]]
+#
+# The pictures are saved in DIRECTORY, after SECONDS of load for the charts.
+# `make screenshots` renews those of the manual.
 import math
 import os
+import sys
 import threading
 import time
 
@@ -14,9 +17,9 @@ import claviger
 from claviger.client.browser import Browser
 from claviger.workload.company import NUL_KEY, Company
 
-DIRECTORY = os.environ.get('SCREENSHOTS')
+DIRECTORY = sys.argv[1] if sys.argv[1:] else None
 # the charts get a point in ten seconds
-LOAD_SECONDS = int(os.environ.get('LOAD_SECONDS', 0))
+LOAD_SECONDS = int(sys.argv[2]) if sys.argv[2:] else 0
 
 # WCAG 2.1, 1.4.3; controls without a name; what is wider than the window
 FAULTS = '''

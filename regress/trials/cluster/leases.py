@@ -377,7 +377,7 @@ def check_planted(tap, seed, bug):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--seed', type=int, default=1)
+    parser.add_argument('--seed', type=int, default=claviger.SEED)
     parser.add_argument('--members', type=int, default=3)
     parser.add_argument(
         '--passes', type=int, default=1, help='through all faults'

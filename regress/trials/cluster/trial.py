@@ -402,7 +402,7 @@ def check_mutants(tap, workload, count):
 def parse(arguments):
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add('--seed', type=int, default=1)
+    add('--seed', type=int, default=claviger.SEED)
     add('--members', type=int, default=3)
     add(
         '--faults',

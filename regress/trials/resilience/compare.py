@@ -170,9 +170,9 @@ def parse():
         'servers',
         nargs='*',
         metavar='LABEL=PROGRAM',
-        help='default: $ETCD or %s, and this build' % etcd.PROGRAM,
+        help='default: %s, and this build' % etcd.PROGRAM,
         default=[
-            'etcd=' + os.environ.get('ETCD', etcd.PROGRAM),
+            'etcd=' + etcd.PROGRAM,
             'Claviger=%s/claviger' % claviger.BINDIR,
         ],
     )

@@ -31,7 +31,7 @@ OUTAGE_SECONDS = 40
 # A short pause makes the leader give up its streams to the member, which takes
 # two election timeouts.
 SHORT_PAUSE_SECONDS = 3
-SHORT_PAUSES = int(os.environ.get('PAUSES', 10))
+SHORT_PAUSES = claviger.scaled(10)
 # The Go clients connect to their other endpoints within this time.
 WARMUP_SECONDS = 5
 # Every client tries to renew its lease within this time.

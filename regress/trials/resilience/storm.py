@@ -152,7 +152,7 @@ def main():
         metavar='LABEL=COMMAND',
         help='a program and its further flags',
         default=[
-            'etcd=' + os.environ.get('ETCD', etcd.PROGRAM),
+            'etcd=' + etcd.PROGRAM,
             'default=' + ours,
             'recommended=%s %s' % (ours, RECOMMENDED),
         ],

@@ -1,6 +1,10 @@
 #!/usr/bin/python3
 """A year of operation of the cluster in doc/production.md, in two hours.  See
-README."""
+README.
+
+SCALE multiplies the number of days.  An argument sets the length of a day in
+seconds (default 20).
+"""
 import collections
 import csv
 import hashlib
@@ -9,6 +13,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import time
 
 import claviger
@@ -29,8 +34,9 @@ from claviger.workload import goclient
 
 import series
 
-DAYS = int(os.environ.get('SOAK_DAYS', 365))
-DAY_SECONDS = float(os.environ.get('SOAK_DAY_SECONDS', 20))
+# the checks compare the last two quarters of the run
+DAYS = max(4, claviger.scaled(365))
+DAY_SECONDS = float(sys.argv[1]) if sys.argv[1:] else 20
 MEMORY_MIB = 464
 MEMBERS = NAMES[1:4]
 RESULTS = pathlib.Path(claviger.BUILDDIR, 'soak')

@@ -27,8 +27,6 @@ CALLS = (
 RESULTS = 'ok', 'refused', 'not mine', 'unavailable', 'defer'
 CREDENTIALS = None, 'passwords', 'tokens', 'both', 'JWTs'
 ANSWER, LOG, COUNT, RECHECK_ALL = 1, 2, 3, 4
-# in check-long, the tests also check upper bounds on elapsed time
-LONG = bool(os.environ.get('CLAVIGER_LONG'))
 # the environment of a module whose name lookups never return
 SILENT_DNS = {
     **claviger.SANITIZER_ENV,

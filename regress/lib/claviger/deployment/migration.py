@@ -21,9 +21,6 @@ SAMPLE_USERS = {
     for name in ('root', 'alice', 'bob', 'noroles', 'cn-only')
 }
 ALL = dict(key=b'\0', range_end=b'\0')
-# to try another release by hand, set ETCD_SERVER and ETCDUTL to its programs
-etcd.PROGRAM = os.environ.get('ETCD_SERVER', etcd.PROGRAM)
-ETCDUTL = os.environ.get('ETCDUTL', 'etcdctl')
 _directory = tempfile.mkdtemp(prefix='files-', dir=claviger.TMP)
 _numbers = itertools.count()
 
@@ -53,7 +50,7 @@ def etcd_restore(path, data, *options):
         ['status', path, '-w', 'json'],
     ):
         done = subprocess.run(
-            [ETCDUTL, 'snapshot', *command], capture_output=True, text=True
+            [etcd.ETCDUTL, 'snapshot', *command], capture_output=True, text=True
         )
         assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)

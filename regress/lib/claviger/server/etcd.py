@@ -1,11 +1,19 @@
-"""Debian's etcd-server beside ours, for tests that compare the two."""
+"""Debian's etcd-server beside ours, for tests that compare the two.
+
+The variable ETCD names another etcd program.  If that release has etcdutl, it
+must be in the same directory.
+"""
 
 import functools
+import os
+import shutil
 import subprocess
 
 import claviger
 
-PROGRAM = '/usr/bin/etcd'
+PROGRAM = os.environ.get('ETCD') or '/usr/bin/etcd'
+# the program that restores snapshots
+ETCDUTL = os.environ.get('ETCD') and shutil.which(PROGRAM + 'utl') or 'etcdctl'
 
 
 class Etcd(claviger.Server):
