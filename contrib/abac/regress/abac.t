@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # build: asan
+# check-long: run LONG=1
 """abac: rules and their conditions, time windows and daylight-saving time, and
 files that change or break."""
 import datetime

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # build: asan
+# check-long: run LONG=1
 """Tokens of an external issuer: which are accepted, and how its keys are kept
 up to date."""
 import hashlib

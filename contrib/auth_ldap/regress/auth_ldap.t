@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """Module auth_ldap: logins against Debian's slapd, and against servers that are
 slow, broken or hostile."""
 import os

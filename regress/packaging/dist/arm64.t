@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: alone
 """A cluster runs from the arm64 tarball, in an emulated machine with Debian's
 kernel for pages of 16 kB.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: alone
 """The packages of `make deb` in a clean Debian, from installation to purge.
 
 Needs root, apt's mirror and cgroup2.  The system runs its own systemd (see

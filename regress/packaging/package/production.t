@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: alone
 """The commands of doc/production.md and doc/migration.md, on five Debian
 systems with systemd and ssh.
 

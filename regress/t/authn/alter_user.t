@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """Retained passwords and NOLOGIN, against a model: which passwords, tokens and
 watches work, and what the console shows.
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1
 """Each kind of credential x each event x each request that can last, judged by
 the rule of doc/credentials.md.
 

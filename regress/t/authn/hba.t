@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """claviger_hba.conf: which user may connect from where, and by which
 authentication method."""
 import http.client

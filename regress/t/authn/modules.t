@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """Modules behind HBA rules: the transcript T4, revocation, and modules that
 crash or hang."""
 import hashlib

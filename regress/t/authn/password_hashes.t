@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """Passwords whose hashes come from etcd (bcrypt) or were made at a lower cost:
 they work, and the next login gives the user a new hash, without a new password.
 """

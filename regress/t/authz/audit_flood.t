@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """Without audit_required, a client that outruns the audit is slowed down and
 loses no event, unless the module fails.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=10
 """EXPLAIN ACCESS against real requests, on three members.
 
 Users, roles, limits, abac rules, HBA rules, addresses and requests are

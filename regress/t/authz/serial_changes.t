@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=62.5
 """Concurrent statements and RPCs at three members have the results, and leave
 the state, of some serial order.
 

@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: run SCALE=20
+# check-long: run SEED=1 --large
 """Suggested roles in generated stores that many teams share, judged on keys
 that the server has not seen.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=20
 """EXPLAIN WHO CAN, EXPLAIN ACCESS and the tables about access, against real
 requests of all users.
 

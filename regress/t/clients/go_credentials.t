@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """The main rows of t/authn/credential_matrix.t as an application sees them,
 with etcd's Go client (go/credentials.go).
 

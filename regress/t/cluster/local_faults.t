@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: run LONG=1 3
+# check-long: run LONG=1 5
 """A fault that is local to a minority of the members does not stop the clients
 of the cluster.
 

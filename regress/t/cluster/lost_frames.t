@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """A client is served although a request between members, or its reply, is lost.
 
 A request that nobody repeats fails after request_timeout, which is seven

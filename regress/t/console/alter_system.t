@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """ALTER SYSTEM refuses a value, or the server restarts with it, and root can
 log in, put, and reset it.
 

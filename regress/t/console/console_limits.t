@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """The console when something goes wrong, or is refused: endless queries,
 clients that do not read, ended sessions, taken ports, and a restart of the raft
 worker.

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=10
 """A restore to a time gives the state at that real time while a majority of the
 clocks is right, or is refused."""
 import concurrent.futures

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1
 """The cluster of doc/production.md with the commands of "An external CA" in
 doc/certificates.md.
 

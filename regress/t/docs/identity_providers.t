@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1
 """The combined rules of doc/identity-providers.md, on a server from clav_ctl
 init --auth.
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: only
+# check-long: alone
 """Many leases that end at one time, and floods of keepalives: others go on, and
 memory does not grow.
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
+# check-long: alone
 """Only the budget of memory, and gRPC's 2 GiB, limit the size of a response."""
 import base64
 import http.client

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
+# check-long: alone
 """A large encrypted store under a storage limit, with 100 000 leases and 100
 000 permissions.
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
+# check-long: alone
 """Three members in cgroups of 128, 384 and 1024 MiB, with default settings,
 encryption and modules.
 

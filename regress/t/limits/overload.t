@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1
+# check-long: alone with LONG
 """A user within its share of connections and memory is served, whatever other
 clients do.
 

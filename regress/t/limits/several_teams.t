@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run SCALE=120
+# check-long: run SCALE=120 --audit-required
 """The recipe "Several teams" on the cluster of doc/production.md, and then a
 trial with one hostile team.
 

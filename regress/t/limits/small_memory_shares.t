@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """With the default quota and little memory, users leave room for root, and
 users who may write no key leave room for all.
 

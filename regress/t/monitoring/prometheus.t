@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: only
+# check-long: no asan
 """Prometheus scrapes three members as the manual says.  Each query has data,
 and real faults raise their alerts."""
 import atexit

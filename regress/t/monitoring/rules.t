@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: only
+# check-long: no asan
 """promtool shows that each alert fires for one history of metrics, and never
 for a similar, harmless one."""
 import json

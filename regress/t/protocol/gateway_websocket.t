@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # build: asan
+# check-long: run LONG=1
 """The JSON API over WebSockets (RFC 6455): calls and streams, tokens, web pages
 of other origins, and clients that are slow, rude or gone."""
 import base64

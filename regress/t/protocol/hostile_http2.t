@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # build: asan
+# check-long: run LONG=1
 """Clients that mean harm, over plain HTTP/2 and TLS, while an honest one works.
 
 Each attack has a connection, and so a backend, of its own.  It must end with

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=25
 """After a power cut and a start, the archive has every entry that the server
 has (see recovery/power_cut.t).
 

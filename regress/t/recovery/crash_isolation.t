@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: tsan
+# check-long: run SCALE=10
 """A backend that is killed, or crashes inside any critical section, costs its
 own connection and nothing else: others do not notice, a watcher beside it sees
 every change once and in order, and its slot, pin, rings and watched ranges can

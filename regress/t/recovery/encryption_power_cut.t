@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=125
 """Power cuts during a conversion, a rotation, and the rewrite after it (see
 recovery/power_cut.t).
 

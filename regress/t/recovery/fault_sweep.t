@@ -1,5 +1,8 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1 worker tables postmaster
+# check-long: run LONG=1 backends
+# check-long: run SCALE=34 start init
 """The nth allocation, write, sync or send of a fixed scenario (keys, users,
 leases, watches, over gRPC and the JSON gateway) fails, for many n: each request
 ends with an answer or an error, what must be refused never succeeds, what was

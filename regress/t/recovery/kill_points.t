@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: tsan
+# check-long: run SCALE=3 all worker
 """kill -9 at named points of everything that changes memory or disk, under
 load: after the restart every acknowledged put is there with its revision,
 also those through the JSON gateway, revisions have no gap, users and

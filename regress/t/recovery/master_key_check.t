@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """A running server notices that its key file no longer contains the master key."""
 import os
 import re

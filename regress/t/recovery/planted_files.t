@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
+# check-long: run LONG=1
 """Attacks every path that a program uses in an encrypted data directory.
 
 strace collects the paths during the life of a server, so a new one is attacked

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: tsan
+# check-long: run SCALE=25
 """Writers with 16 connections, two of them through the JSON gateway, and users
 of leases; everything is killed with -9 at a random moment.  Every put that was
 acknowledged, in this round or any before, is there with its revision; two

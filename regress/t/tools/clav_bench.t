@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
+# check-long: run LONG=1
+# check-long: alone with LONG
 """clav_bench: every operation, with and without TLS and token, against this
 server and Debian's etcd; what it reports, and what it says when it cannot.
 

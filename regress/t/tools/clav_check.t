@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """clav_check changes nothing, and its result and hashes agree with a server
 that starts on the same files.
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: only
+# check-long: run LONG=1
 """Claviger starts with all flags, variables and YAML files with which etcd
 starts.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run SCALE=25
 """clav_follow announces every difference in who is served, for generated
 configurations.
 

@@ -241,19 +241,25 @@ def test_variants():
 
 
 def test_alone():
-    exclusive = '#!/bin/sh\nmkdir {0}/busy && sleep 0.2 && rmdir {0}/busy && echo "ok 1" && echo 1..1\n'.format(
+    exclusive = '#!/bin/sh\n%s\nmkdir {0}/busy && sleep 0.2 && rmdir {0}/busy && echo "ok 1" && echo 1..1\n'.format(
         DIRECTORY
     )
-    status, output = run_tests(
-        *[
-            write_program(name, exclusive)
-            for name in ('arm64.t', 'neighbours', 'ordinary')
-        ]
+    always = write_program('always', exclusive % '# check-long: alone')
+    if_long = write_program(
+        'if_long', exclusive % '# check-long: alone with LONG'
     )
+    ordinary = write_program('ordinary', exclusive % '')
+    status, output = run_tests(always, 'LONG=1 ' + if_long, ordinary)
     TAP.ok(
         status == 0,
-        'nothing runs beside a program that regress/alone names',
+        'nothing runs beside a program that is marked to run alone',
         output,
+    )
+    _, output = run_tests('-j', '1', always, 'LONG= ' + if_long, ordinary)
+    TAP.equal(
+        re.findall(r' of 3 +ok +g/(?:LONG= )?(\w+)', output),
+        ['if_long', 'ordinary', 'always'],
+        'a program that runs alone with LONG runs among the others without it',
     )
 
 

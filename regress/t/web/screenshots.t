@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-long: only
+# check-long: alone
 # Each view of the web console with 100 000 keys, wide and narrow, light and
 # dark: nothing overflows, and all text can be read.
 #

@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: run --members 3
+# check-long: run --members 5
 """Checks the promises about leases under kills, pauses and partitions from a
 seed; prints TAP.  See README.
 

@@ -1,4 +1,7 @@
 #!/usr/bin/python3
+# check-long: run --members 3 --rounds 170 --mutants 100
+# check-long: run --members 5 --rounds 170 --mutants 100
+# check-long: run ENCRYPT_AT_REST=1 --members 3 --rounds 40
 """Real members, clients and faults from a seed; prints TAP.  See README."""
 import argparse
 import bisect

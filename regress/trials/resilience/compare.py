@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: run
+# check-long: alone
 """Compares what applications experience with several servers.  Fails if the
 last is worse than the first."""
 import argparse

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run
 """etcdctl saves a snapshot of one of three encrypted members over a slow link,
 while a client writes to random keys and compacts every minute.  Fails unless
 the snapshot restores with the hash that the cluster had when it began."""

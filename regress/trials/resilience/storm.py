@@ -1,4 +1,6 @@
 #!/usr/bin/python3
+# check-long: run
+# check-long: alone
 """Many Go clients connect at once to a member with little CPU.  Fails unless
 the last server serves them all."""
 import argparse
