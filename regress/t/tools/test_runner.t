@@ -2,12 +2,15 @@
 """The tools of the tests: regress/run overlooks no failure and no skip, and
 regress/run-one leaves no server behind when a test is stopped from outside."""
 import os
+import pathlib
 import re
 import signal
 import subprocess
 import tempfile
+import unittest.mock
 
 import claviger
+from claviger.harness import evidence
 
 TAP = claviger.Tap()
 RUN_ONE = os.path.join(claviger.TOP, 'regress', 'run-one')
@@ -79,6 +82,53 @@ if sys.argv[1] == 'raises an exception':
     raise RuntimeError
 tap.ok(sys.argv[1] == 'passes', 'the check')
 tap.done()
+'''
+
+# The first failure comes between the death of a backend and a restart, which
+# fills the log.
+CRASHES = '''#!/usr/bin/python3
+import os, signal
+import claviger
+tap, server = claviger.Tap(), claviger.Server().start()
+connection, backend = claviger.connect(server)
+os.kill(backend, signal.SIGABRT)
+claviger.wait_until(lambda: 'signal' in server.log_text())
+def check(expected):
+    tap.ok(len(claviger.children(server)) == expected, 'the backend is alive')
+check(2)
+for _ in range(3):
+    server.restart()
+for name, size in ('huge', 100 << 20), ('long.log', 10 << 20), ('small', 3):
+    with open(claviger.path(name), 'wb') as file:
+        file.truncate(size)
+os.symlink('/etc/passwd', claviger.path('link'))
+tap.done()
+'''
+
+# each part of a condition must be evaluated once, in order, and only if Python
+# would
+CONDITIONS = '''#!/usr/bin/python3
+import claviger
+tap, calls = claviger.Tap(), []
+def value(n):
+    calls.append(n)
+    return n * 11
+tap.ok(value(1) and value(0) and value(2), 'and')
+tap.ok(all(value(n) < 40 for n in (3, 4, 5)), 'all')
+tap.ok(claviger.wait_until(lambda: value(6) == 0, 0), 'lambda')
+tap.ok(value(7), 'passes')
+print('# calls:', calls)
+assert value(8) < 0
+'''
+
+HANGS = '''#!/usr/bin/python3
+import signal
+import claviger
+def wait_forever():
+    print('# waiting', flush=True)
+    signal.pause()
+claviger.Server().start()
+wait_forever()
 '''
 
 
@@ -177,6 +227,127 @@ def test_summary():
     )
 
 
+def summary_of(name, text):
+    """(the summary of a run of this program, the directory in which its files
+    are kept or None)"""
+    summary = run_tests(write_program(name, text))[1].partition('\nfailed: ')[2]
+    kept = re.search('# files: (.*)', summary)
+    return summary, kept and pathlib.Path(kept[1])
+
+
+def test_evidence():
+    summary, kept = summary_of('crashes.t', CRASHES)
+    TAP.like(
+        summary,
+        r'# at .*crashes.t:9: tap.ok\(len.*\n *# from .*crashes.t:10: check\(2\)',
+        'the summary shows the line of a failed check, and the call that led to it',
+    )
+    TAP.like(
+        summary,
+        r'len\(claviger.children\(server\)\) = 1\n.*expected = 2\n',
+        'the summary shows the values in a failed ok()',
+    )
+    TAP.like(
+        summary,
+        r'(?s)---- \S*server.log\n.*terminated by signal 6.*the test fails here',
+        "the summary shows a server's log at the time of the failure",
+    )
+    sizes = {
+        path.name: path.lstat().st_size
+        for path in kept.rglob('*')
+        if not path.is_dir()
+    }
+    TAP.ok(
+        {'output', 'server.log', 'manifest', 'small'} <= set(sizes),
+        'a failed test keeps its output, its logs and its data',
+    )
+    TAP.equal(
+        (
+            'huge' in sizes,
+            'link' in sizes,
+            sizes['long.log'],
+            'huge' in (kept / 'OMITTED').read_text(),
+        ),
+        (False, False, evidence.MAX_LOG_BYTES, True),
+        'large files and links are not kept, and long logs are cut',
+    )
+    run_tests(
+        write_program('crashes.t', CRASHES.replace('check(2)', 'check(1)'))
+    )
+    TAP.equal(
+        list(kept.parent.glob('*crashes.t*')),
+        [kept],
+        'a run that passes keeps nothing, and leaves the files of an earlier failure',
+    )
+
+
+def test_bounds():
+    source, parent = pathlib.Path(tempfile.mkdtemp()), pathlib.Path(
+        tempfile.mkdtemp()
+    )
+    for n in range(5):
+        (source / str(n)).write_bytes(bytes(evidence.BLOCK_BYTES))
+    (parent / 'other').mkdir()
+    with unittest.mock.patch.multiple(
+        evidence,
+        MAX_TEST_BYTES=3 * evidence.BLOCK_BYTES,
+        MAX_TOTAL_BYTES=12 * evidence.BLOCK_BYTES,
+    ):
+        kept = [
+            pathlib.Path(evidence.keep(source, parent, 'test%d' % n))
+            for n in range(6)
+        ]
+    TAP.equal(
+        len(list(kept[-1].glob('[0-9]'))),
+        3,
+        'the files of one test are bounded in size',
+    )
+    TAP.equal(
+        [path.exists() for path in [*kept, parent / 'other']],
+        [False] * 3 + [True] * 4,
+        'the files of the oldest failures are removed when the total is too large',
+    )
+
+
+def test_conditions():
+    summary, _ = summary_of('conditions.t', CONDITIONS)
+    TAP.contains(
+        summary,
+        '# calls: [1, 0, 3, 4, 6, 7]',
+        'showing values does not change how a condition is evaluated',
+    )
+    TAP.equal(
+        re.findall(r'# +(value\(\w\) = \d+)', summary),
+        [
+            'value(1) = 11',
+            'value(0) = 0',
+            'value(n) = 44',
+            'value(6) = 66',
+            'value(8) = 88',
+        ],
+        'values are shown for operators, generators, lambdas and assert, and only after a failure',
+    )
+    TAP.like(
+        summary,
+        r'conditions.t", line 12.*\n *assert value\(8\)',
+        'the summary shows the line of an exception',
+    )
+
+
+def test_hang():
+    command = [RUN_ONE, '--keep', DIRECTORY, write_program('hangs.t', HANGS)]
+    test = subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    )
+    test.stdout.readline()
+    test.terminate()
+    TAP.like(
+        test.communicate()[0],
+        r'(?s)in wait_forever\n.*server.log\n.*ready to serve.*# files: ',
+        'a test that is terminated shows where it hangs, and keeps its files',
+    )
+
+
 def test_joined_runs():
     results = '--results', os.path.join(DIRECTORY, 'results')
     unstable = write_program('once.t', UNSTABLE % tempfile.mkdtemp())
@@ -213,7 +384,10 @@ def test_teardown():
         ('raises an exception', 1),
     ):
         done = subprocess.run(
-            [program, outcome], capture_output=True, text=True, timeout=120
+            [RUN_ONE, '--no-keep', program, outcome],
+            capture_output=True,
+            text=True,
+            timeout=120,
         )
         TAP.equal(
             (done.returncode, done.stdout.splitlines()[-1]),
@@ -285,13 +459,13 @@ def start_test(command):
 
 def test_nothing_left_behind():
     python = write_program('python.t', PYTHON_SERVER)
-    prove = ['prove', '--exec', RUN_ONE, python]
+    prove = ['prove', '--exec', RUN_ONE + ' --no-keep', python]
     for command, signo in (
         (prove, signal.SIGTERM),
         (prove, signal.SIGKILL),
-        ([RUN_ONE, python], signal.SIGTERM),
-        ([RUN_ONE, python], signal.SIGINT),
-        ([RUN_ONE, python], signal.SIGHUP),
+        ([RUN_ONE, '--no-keep', python], signal.SIGTERM),
+        ([RUN_ONE, '--no-keep', python], signal.SIGINT),
+        ([RUN_ONE, '--no-keep', python], signal.SIGHUP),
     ):
         test, server = start_test(command)
         test.send_signal(signo)
@@ -301,13 +475,22 @@ def test_nothing_left_behind():
                 lambda: not os.path.exists('/proc/%d' % server)
             ),
             "sending %s to %s also terminates the test's server"
-            % (signo.name, os.path.basename(command[0])),
+            % (
+                signo.name,
+                os.path.basename(
+                    python if command[0] == RUN_ONE else command[0]
+                ),
+            ),
         )
 
 
 test_counts()
 test_failures()
 test_summary()
+test_evidence()
+test_bounds()
+test_conditions()
+test_hang()
 test_joined_runs()
 test_teardown()
 test_variants()

@@ -1,8 +1,8 @@
 """Keeps the files of a failed test, and shows the relevant lines of its logs.
 
 The test calls note_failure(), and regress/run-one calls keep() and show_logs()
-when the test and all its processes have ended.  run-one loads this file without
-the rest of the package, so it may import only the standard library.
+when the test and all its processes have ended.  run-one and run load this file
+without the rest of the package, so it may import only the standard library.
 """
 
 import collections
@@ -29,13 +29,17 @@ SANITIZER_REPORT = re.compile(
     r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|'
     r'runtime error:|Sanitizer CHECK failed|Sanitizer:DEADLYSIGNAL'
 )
-# SIGKILL and SIGTERM come from the test
+# SIGQUIT, SIGKILL and SIGTERM come from the postmaster or the test
 CRASH = re.compile(
-    r'by signal (?!9\b|15\b)|PANIC|Assertion .* failed|'
+    r'by signal (?!3\b|9\b|15\b)|PANIC|Assertion .* failed|'
     r'SUMMARY: \w+Sanitizer|runtime error:'
 )
 # the segments of the raft log also end with .log
 LOG_NAME = re.compile(r'(?![0-9a-f]{16}\.log$)(.*\.)?log')
+# of the directories that keep() creates; it removes no others
+KEPT_NAME = re.compile(r'\d{8}-\d{6}-.*\.kept')
+# begins what run-one prints after a failed test; regress/run looks for it
+HEADING = 'what the failed test has left:'
 # has the sizes of the logs at the time of the first failure
 POSITIONS = 'first-failure.json'
 
@@ -78,22 +82,31 @@ def _newest_logs(top):
     return {file.name: file.size for file in logs[:MAX_LOGS_SHOWN]}
 
 
-def note_failure():
+def note_failure(top):
     """Record how far the logs have come, unless the test has failed before.
 
     A test continues after a failed check, so the end of a log may be much
     later.
     """
-    top = os.environ.get('CLAVIGER_GUARD')
-    if top:
-        with contextlib.suppress(OSError):
-            with open(os.path.join(top, POSITIONS), 'x') as file:
-                json.dump(_newest_logs(top), file)
+    with contextlib.suppress(OSError):
+        with open(os.path.join(top, POSITIONS), 'x') as file:
+            json.dump(_newest_logs(top), file)
+
+
+def _open_regular(path):
+    """Open a file for reading, unless the test has put a link or a FIFO there."""
+    file = open(
+        os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), 'rb'
+    )
+    if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+        file.close()
+        raise OSError('not a regular file: ' + path)
+    return file
 
 
 def _excerpt(path, position):
     """The lines around a position in a log, and those that report a crash."""
-    with open(path, 'rb') as file:
+    with _open_regular(path) as file:
         file.seek(max(0, position - MAX_LOG_BYTES))
         earlier = file.read(position - file.tell())
         later = file.read(MAX_LOG_BYTES)
@@ -137,7 +150,7 @@ def _cost(file):
 
 def _copy(file, top, target):
     os.makedirs(os.path.dirname(target), exist_ok=True)
-    with open(os.path.join(top, file.name), 'rb') as source:
+    with _open_regular(os.path.join(top, file.name)) as source:
         with open(target, 'wb') as copy:
             source.seek(max(0, file.size - _cost(file)))
             shutil.copyfileobj(source, copy)
@@ -148,7 +161,7 @@ def _remove_oldest(parent):
     total = MAX_TEST_BYTES
     # the names begin with the time
     for name in sorted(os.listdir(parent), reverse=True):
-        if re.match(r'\d{8}-\d{6}-', name):
+        if KEPT_NAME.fullmatch(name):
             path = os.path.join(parent, name)
             total += sum(max(file.size, BLOCK_BYTES) for file in _files(path))
             if total > MAX_TOTAL_BYTES:
@@ -164,7 +177,7 @@ def keep(top, parent, test):
     os.makedirs(parent, exist_ok=True)
     _remove_oldest(parent)
     now = time.strftime('%Y%m%d-%H%M%S', time.gmtime())
-    kept = tempfile.mkdtemp(prefix='%s-%s-' % (now, test), dir=parent)
+    kept = tempfile.mkdtemp('.kept', '%s-%s-' % (now, test), parent)
     room, omitted = MAX_TEST_BYTES, []
     for file in sorted(
         _files(top), key=lambda f: (0, -f.mtime) if f.is_log else (1, f.size)

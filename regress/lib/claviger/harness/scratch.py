@@ -7,7 +7,8 @@ the test has failed.  In each function, a name may also be an absolute path.
 import os
 import tempfile
 
-TMP = tempfile.mkdtemp(prefix='claviger-py-')
+# The name is short, because the path of a Unix socket is limited to 107 bytes.
+TMP = tempfile.mkdtemp(prefix='py-')
 
 
 def path(name):

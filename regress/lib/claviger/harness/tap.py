@@ -1,10 +1,12 @@
-"""The checks of a test, reported in the Test Anything Protocol, and its exit."""
+"""The checks of a test, reported in the Test Anything Protocol, and its exit.
+"""
 
 import atexit
+import inspect
+import linecache
 import os
 import re
 import sys
-import traceback
 
 from claviger.harness import evidence
 from claviger.harness.waiting import wait_until
@@ -22,28 +24,41 @@ def fail(text):
     """Make the test exit with status 1, and print the reason as a comment."""
     global _has_failed
     _has_failed = True
-    evidence.note_failure()
+    # run-one sets this variable to the test's directory
+    if 'CLAVIGER_GUARD' in os.environ:
+        evidence.note_failure(os.environ['CLAVIGER_GUARD'])
     # prove shows the standard error even without --verbose
     print(evidence.as_comment(text), file=sys.stderr, flush=True)
+
+
+def _is_harness(path):
+    return os.path.dirname(path) == os.path.dirname(__file__)
 
 
 def _callers():
     """The calls that have led to a check, beginning with the check itself."""
     frames = [
         frame
-        for frame in reversed(traceback.extract_stack())
-        if os.path.dirname(frame.filename) != os.path.dirname(__file__)
+        for frame in inspect.stack(context=0)
+        if not _is_harness(frame.filename)
     ]
     return [
-        '%s %s:%d: %s'
-        % (
-            'from' if n else 'at',
-            os.path.relpath(frame.filename),
-            frame.lineno,
-            frame.line,
-        )
+        '%s %s' % ('from' if n else 'at', _describe(frame))
         for n, frame in enumerate(frames[:4])
     ]
+
+
+def _describe(frame):
+    """The position of a call, and its source on one line."""
+    lines = linecache.getlines(frame.filename)[
+        frame.lineno - 1 : frame.positions.end_lineno
+    ]
+    source = ' '.join(line.strip() for line in lines)
+    return '%s:%d: %.200s' % (
+        os.path.relpath(frame.filename),
+        frame.lineno,
+        source,
+    )
 
 
 @atexit.register
@@ -62,8 +77,19 @@ def _exit():
 def _exit_on_exception(kind, error, frames):
     """Python would first wait for the test's threads, which may be writing to a
     server forever."""
-    sys.__excepthook__(kind, error, frames)
-    fail('an exception has ended the test')
+    while (
+        frames
+        and frames.tb_next
+        and _is_harness(frames.tb_frame.f_code.co_filename)
+    ):
+        frames = frames.tb_next
+    sys.__excepthook__(kind, error.with_traceback(frames), frames)
+    # the text of a grpc.RpcError begins with its class
+    text = error.details() if hasattr(error, 'details') else error
+    fail(
+        'the test has ended with %s: %.200s'
+        % (kind.__name__, str(text).partition('\n')[0])
+    )
     atexit._run_exitfuncs()
 
 
