@@ -19,7 +19,7 @@ PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps xz-utils db5.3
 	python3 python3-grpcio python3-protobuf python3-cryptography python3-hpack python3-yaml"
 # for src/tools/run-tests --all, along with PACKAGES_CLIENTS
 PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
-	nghttp2-client clang-format-19 mandoc zsh bash-completion
+	nghttp2-client clang-format-19 black pyflakes3 mandoc zsh bash-completion
 	$PACKAGES_MODULES
 	cracklib-runtime slapd iproute2 nftables
 	golang-go ca-certificates patch mount strace bindfs e2fsprogs
