@@ -88,3 +88,4 @@ from claviger.server.sockets import (
     open_connection,
     sends_keepalives,
 )
+from claviger.workload.writer import Writer

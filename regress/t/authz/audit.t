@@ -603,32 +603,21 @@ def check_revocations(server):
     """Tokens become invalid while clients write: no request and no event looks
     like an attack."""
     modules = 'naughty events=%s' % FILE
-    outcomes = set()
-    is_over = threading.Event()
-
-    def write():
-        client = claviger.Client(
-            server, token=token_of(server, 'alice', 'alice')
-        )
-        while not is_over.is_set():
-            outcomes.add(text_of(lambda: client.put(b'a', b'x')))
-
-    writers = [threading.Thread(target=write) for _ in range(4)]
-    for writer in writers:
-        writer.start()
+    writers = [
+        claviger.Writer(server, key=b'a', client=claviger.Client, token=token)
+        for token in [token_of(server, 'alice', 'alice') for _ in range(4)]
+    ]
     for i in range(8):
         reload(
             server,
             modules='"%s%s"' % (modules, '; password_policy' if i % 2 else ''),
         )
-    is_over.set()
-    for writer in writers:
-        writer.join()
+    acknowledged = sum(len(writer.end()) for writer in writers)
+    errors = {text for writer in writers for _, text in writer.errors}
     TAP.ok(
-        None in outcomes
-        and outcomes <= {None, 'etcdserver: invalid auth token'},
+        acknowledged and errors <= {'etcdserver: invalid auth token'},
         'writes during reloads either succeed or fail with an invalid token',
-        outcomes,
+        (acknowledged, errors),
     )
     TAP.ok(
         'malformed' not in server.log_since(0),

@@ -7,7 +7,6 @@ there is.  The refused watch must end with etcd's text, and no event may have a
 revision after the one at which the right went (the revision in the answer to
 the call that took it); the watches of others go on.
 """
-import threading
 import time
 
 import grpc
@@ -30,42 +29,15 @@ TTL = int(5 * claviger.SLOW)
 T = protos['authpb'].Permission
 
 
-class Writer:
-    """Puts all the time; end() gives the revisions written."""
-
-    def __init__(self, client):
-        self.client = client
-        self.revisions = []
-        self.error = None
-        self.stop = threading.Event()
-        self.thread = threading.Thread(target=self._run, daemon=True)
-        self.thread.start()
-
-    def _run(self):
-        try:
-            while not self.stop.is_set():
-                self.revisions.append(
-                    self.client.call(
-                        'KV/Put', key=b'a/k', value=b'v'
-                    ).header.revision
-                )
-        except grpc.RpcError as error:
-            self.error = (error.code(), error.details())
-
-    def wait(self, n):
-        have = len(self.revisions)
-        end = time.time() + 20 * claviger.SLOW
-        while (
-            len(self.revisions) < have + n
-            and time.time() < end
-            and self.thread.is_alive()
-        ):
-            time.sleep(0.005)
-
-    def end(self):
-        self.stop.set()
-        self.thread.join()
-        return self.revisions
+def start_writer(world, token=None):
+    return claviger.Writer(
+        world.server,
+        key=b'a/k',
+        value=b'v',
+        token=token,
+        client=claviger.Client,
+        stop_on_error=True,
+    )
 
 
 class World:
@@ -152,7 +124,7 @@ def trial(world, name, take_away, want, put_back=None):
     alice = world.log_in('alice')
     bystander = world.log_in('bystander')
     writer_client = world.log_in('root')
-    writer = Writer(writer_client)
+    writer = start_writer(world, writer_client.token)
     streams = [claviger.Stream(alice), claviger.Stream(bystander)]
     for stream in streams:
         created = stream.create(key=b'a/', range_end=b'a0')
@@ -164,9 +136,9 @@ def trial(world, name, take_away, want, put_back=None):
     )
     gone = take_away()
     writer.wait(30)
-    written = writer.end()
+    written = [revision for _, revision in writer.end()]
     TAP.equal(
-        writer.error, None, '%s: the background writer gets no error' % name
+        writer.errors, [], '%s: the background writer gets no error' % name
     )
     got = drain(streams[0])
     told = revisions(got)
@@ -303,15 +275,15 @@ def test_granted_again_in_between(world):
     of order or twice."""
     alice = world.log_in('alice')
     writer_client = world.log_in('root')
-    writer = Writer(writer_client)
+    writer = start_writer(world, writer_client.token)
     stream = claviger.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     for i in range(20):
         world.call('UserAdd', name='u%d' % i, password='u')
-    written = writer.end()
+    written = [revision for _, revision in writer.end()]
     TAP.equal(
-        writer.error,
-        None,
+        writer.errors,
+        [],
         'the background writer gets no error while users are added',
     )
     seen = []
@@ -386,7 +358,7 @@ def test_token_expires(world):
 def test_enable(world):
     world.call('AuthDisable')
     client = claviger.Client(world.server)
-    writer = Writer(claviger.Client(world.server))
+    writer = start_writer(world)
     stream = claviger.Stream(client)
     created = stream.create(key=b'a/', range_end=b'a0')
     writer.wait(20)
@@ -396,9 +368,10 @@ def test_enable(world):
     )
     try:
         gone = world.enable().header.revision
-        writer.thread.join(20 * claviger.SLOW)  # it is refused from now on
+        # the writer is refused from now on
+        claviger.wait_until(lambda: writer.errors, 20)
     finally:
-        writer.stop.set()
+        writer.end()
     got = drain(stream)
     told = revisions(got)
     TAP.ok(

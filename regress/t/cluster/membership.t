@@ -347,17 +347,13 @@ def test_removal_of_leader(cluster):
 def test_calls_at_removed_member():
     cluster = Cluster(3).start()
     member = cluster.followers()[0]
-    client = claviger.Client(member)
-
-    def put_forever():
-        while True:
-            client.put(b'k')
-
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        writer = pool.submit(error_of, put_forever)
+    with claviger.Writer(
+        member, key=b'k', value=b'', client=claviger.Client, stop_on_error=True
+    ) as writer:
         cluster.remove(member, via=cluster.leader())
+        claviger.wait_for(lambda: writer.errors, 'a put that fails', 120)
         TAP.unlike(
-            writer.result()[1],
+            writer.errors[0][1],
             'timed out',
             'requests to a removed member fail without waiting for their timeout',
         )

@@ -5,6 +5,7 @@
 memory does not grow.
 
 SCALE multiplies the 10000 leases that expire at the same time."""
+import contextlib
 import os
 import signal
 import subprocess
@@ -63,29 +64,18 @@ def memory_kb(server):
     return total
 
 
-class Putter(threading.Thread):
-    """One put after the other; how long the slowest took."""
-
-    def __init__(self, server):
-        super().__init__()
-        self.client = claviger.Client(server)
-        self.n, self.slowest = 0, 0.0
-        self.stopping = threading.Event()
-
-    def run(self):
-        while not self.stopping.is_set():
-            start = time.time()
-            self.client.put(b'putter', b'v')
-            self.slowest = max(self.slowest, time.time() - start)
-            self.n += 1
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        self.join()
+@contextlib.contextmanager
+def puts_at(server):
+    """A Writer none of whose puts may fail."""
+    with claviger.Writer(
+        server,
+        key=b'putter',
+        value=b'v',
+        client=claviger.Client,
+        stop_on_error=True,
+    ) as writer:
+        yield writer
+    assert not writer.errors, writer.errors
 
 
 def test_many(server, c):
@@ -146,7 +136,7 @@ def test_many(server, c):
         left[:] = time.time(), count(c)
         return left[1] <= alive * 0.95
 
-    with Putter(server) as putter:
+    with puts_at(server) as writer:
         TAP.ok(wait_until(begins, ttl + 30), 'the leases begin to expire')
         first, n = left
         TAP.ok(
@@ -170,9 +160,10 @@ def test_many(server, c):
     )
     # a machine that is busy otherwise delays both
     TAP.ok(
-        putter.n > 20 and putter.slowest < max(2 * claviger.SLOW, took / 2),
+        len(writer.acknowledged) > 20
+        and writer.slowest < max(2 * claviger.SLOW, took / 2),
         'puts continue while many leases expire (%d, the slowest took %.3f s)'
-        % (putter.n, putter.slowest),
+        % (len(writer.acknowledged), writer.slowest),
     )
 
 
@@ -236,7 +227,7 @@ def test_flood(server, c):
     began = time.time()
     load = flood(5)
     time.sleep(1)
-    with Putter(server) as putter:
+    with puts_at(server) as writer:
         peak = 0
         while load.poll() is None:
             peak = max(peak, memory_kb(server))
@@ -247,9 +238,10 @@ def test_flood(server, c):
         load.returncode == 0, 'a flood of keepalives is answered (%s)' % text
     )
     TAP.ok(
-        putter.n > 20 and putter.slowest < max(1.5 * claviger.SLOW, took / 2),
+        len(writer.acknowledged) > 20
+        and writer.slowest < max(1.5 * claviger.SLOW, took / 2),
         'puts continue during a flood of keepalives (%d, the slowest took %.3f s)'
-        % (putter.n, putter.slowest),
+        % (len(writer.acknowledged), writer.slowest),
     )
     # ASan keeps up to 64 MB of freed memory in each of the six backends
     TAP.ok(
@@ -279,8 +271,8 @@ def test_flood(server, c):
     answers = stub(endless(), timeout=60 * claviger.SLOW)
     time.sleep(4)
     after = memory_kb(server)
-    with Putter(server) as putter:
-        nobody_waits = wait_until(lambda: putter.n > 5, 20)
+    with puts_at(server) as writer:
+        nobody_waits = wait_until(lambda: len(writer.acknowledged) > 5, 20)
     done.set()
     answers.cancel()
     TAP.ok(

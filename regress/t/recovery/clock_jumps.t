@@ -12,6 +12,7 @@ import grpc
 import claviger
 from claviger import error_of, raft_worker, wait_until
 from claviger.faults import injection
+from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
 ARGS = [
@@ -50,14 +51,17 @@ def year_at(seconds):
 def check_running(server, clock, token, acknowledged):
     """Jumps under load."""
     worker = raft_worker(server)
-    writers = injection.Writers(server, 4, token=token)
+    writers = claviger.Writer(
+        server, 4, token=token, client=claviger.Client, stop_on_error=True
+    )
     for name, seconds in JUMPS:
         began = time.time()
         clock.set(seconds)
         position = os.path.getsize(server.log)
-        before = writers.count()
+        before = len(writers.acknowledged)
         went_on = wait_until(
-            lambda: writers.errors or writers.count() >= before + 100, 60
+            lambda: writers.errors or len(writers.acknowledged) >= before + 100,
+            60,
         )
         root = claviger.Client(server, token=token)
         # it logs a line that bears the time
@@ -97,12 +101,19 @@ def check_running(server, clock, token, acknowledged):
 
 def check_suspended(server, token, acknowledged):
     """Stopped for longer than an election takes."""
-    writers = injection.Writers(server, 4, b'v/', token=token)
-    wait_until(lambda: writers.errors or writers.count() > 50)
+    writers = claviger.Writer(
+        server,
+        4,
+        prefix=b'v/',
+        token=token,
+        client=claviger.Client,
+        stop_on_error=True,
+    )
+    wait_until(lambda: writers.errors or len(writers.acknowledged) > 50)
     injection.suspend(server, 3)
-    before = writers.count()
+    before = len(writers.acknowledged)
     went_on = wait_until(
-        lambda: writers.errors or writers.count() >= before + 100, 60
+        lambda: writers.errors or len(writers.acknowledged) >= before + 100, 60
     )
     acknowledged += writers.end()
     TAP.ok(
@@ -123,10 +134,10 @@ def check_starting(server, clock, acknowledged):
         server.start()
         token = claviger.token_of(server, 'root', 'root')
         client = claviger.Client(server, token=token)
-        missing = injection.missing_of(
+        missing = missing_of(
             client, [pair for pair in acknowledged if pair[0].startswith(b'w/')]
         )[0]
-        missing += injection.missing_of(
+        missing += missing_of(
             client,
             [pair for pair in acknowledged if pair[0].startswith(b'v/')],
             b'v/',

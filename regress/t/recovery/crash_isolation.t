@@ -446,11 +446,10 @@ def check_authenticator(server, points):
     """The next authenticator takes over the logins of a dead one, and clients
     notice nothing."""
     token = claviger.token_of(server, 'root', 'root')
-    writers = injection.Writers(server, 4, token=token)
-    wait_until(
-        lambda: writers.errors
-        or min(len(one) for one in writers.acknowledged) > 0
+    writers = claviger.Writer(
+        server, 4, token=token, client=claviger.Client, stop_on_error=True
     )
+    wait_until(lambda: writers.errors or min(writers.counts) > 0)
     observer = console.Client(
         server, 'root', 'root', server.data + '/.s.PGSQL.2378'
     )
@@ -507,11 +506,10 @@ def check_authenticator(server, points):
 def check_tokens_survive(server, points):
     """The authenticator dies in the middle of a login: no token is lost."""
     tokens = [claviger.token_of(server, 'root', 'root') for _ in range(5)]
-    writers = injection.Writers(server, 4, token=tokens[0])
-    wait_until(
-        lambda: writers.errors
-        or min(len(one) for one in writers.acknowledged) > 0
+    writers = claviger.Writer(
+        server, 4, token=tokens[0], client=claviger.Client, stop_on_error=True
     )
+    wait_until(lambda: writers.errors or min(writers.counts) > 0)
     fired = 0
     for _ in range(5):
         victim = authenticator(server)

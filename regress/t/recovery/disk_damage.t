@@ -14,6 +14,7 @@ from claviger import error_of, wait_until
 from claviger.faults import injection
 from claviger.harness import privileges
 from claviger.storage import volumes
+from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
 ARGS = [
@@ -342,8 +343,15 @@ def check_errors():
             server.args[-1] = '--snapshot-catchup-entries=20'
             server.start()
         position = os.path.getsize(server.log)
-        writers = injection.Writers(server, 4, b'e%d/' % i, value=b'v' * 10000)
-        wait_until(lambda: writers.errors or writers.count() > 0)
+        writers = claviger.Writer(
+            server,
+            4,
+            prefix=b'e%d/' % i,
+            value=b'v' * 10000,
+            client=claviger.Client,
+            stop_on_error=True,
+        )
+        wait_until(lambda: writers.errors or len(writers.acknowledged) > 0)
         armed = points.arm(point, 'error:%d' % number)
         fired = wait_until(lambda: not os.path.exists(armed), 60)
         ready = claviger.wait_restart(server, position)
@@ -351,7 +359,7 @@ def check_errors():
         kept += acknowledged
         text = server.log_since(position)
         client = claviger.Client(server)
-        missing, gaps, found = injection.missing_of(client, kept, b'e')
+        missing, gaps, _ = missing_of(client, kept, b'e')
         client.close()
         TAP.ok(
             fired
@@ -422,7 +430,14 @@ def check_full_disk(part, megabytes, pattern):
     try:
         position = os.path.getsize(server.log)
         server.start()
-        writers = injection.Writers(server, 4, b'f/', value=os.urandom(20000))
+        writers = claviger.Writer(
+            server,
+            4,
+            prefix=b'f/',
+            value=os.urandom(20000),
+            client=claviger.Client,
+            stop_on_error=True,
+        )
         full = wait_until(
             lambda: re.search(pattern, server.log_since(position)), 120
         )
@@ -454,7 +469,7 @@ def check_full_disk(part, megabytes, pattern):
         disk.grow(512)
         server.start()
         client = claviger.Client(server)
-        missing, gaps, found = injection.missing_of(client, acknowledged, b'f/')
+        missing, gaps, _ = missing_of(client, acknowledged, b'f/')
         TAP.ok(
             len(acknowledged) > 50 and not missing and not gaps,
             'all %d acknowledged puts are present once there is space again'

@@ -31,6 +31,7 @@ from claviger import error_of, pb, raft_worker, wait_until
 from claviger.client.jsonclient import JsonClient
 from claviger.faults import injection
 from claviger.faults.injection import children
+from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
 SAMPLES = claviger.scaled(12)
@@ -418,7 +419,7 @@ class Sweep:
         client = claviger.Client(
             self.server, token=claviger.token_of(self.server, 'root', 'root')
         )
-        missing, gaps, found = injection.missing_of(
+        missing, gaps, found = missing_of(
             client,
             self.acknowledged if whole else self.acknowledged[-3:],
             b's/' if whole else b's/%d/' % self.turn,
@@ -801,7 +802,7 @@ class Sweep:
         client = claviger.Client(server, ca=cert)
         # the signer may have died of the last fault, and be starting again
         if wait_until(lambda: error_of(lambda: client.range(b'p/')) is None):
-            missing = injection.missing_of(client, acknowledged, b'p/')[0]
+            missing = missing_of(client, acknowledged, b'p/')[0]
         else:
             missing = []
             self.problems.append(

@@ -32,6 +32,7 @@ from claviger.faults import injection
 from claviger.faults.injection import children
 from claviger.workload import leasework
 from claviger.workload.watchcheck import Follower
+from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
 SEEDS = claviger.scaled(1)
@@ -194,14 +195,35 @@ class Trial:
             )
         )
         admin = Admin(self.server, token, self.expected)
-        writers = injection.Writers(
-            self.server, 3, prefix, token, os.urandom(8000), 0.003
+        writers = claviger.Writer(
+            self.server,
+            3,
+            prefix=prefix,
+            token=token,
+            value=os.urandom(8000),
+            pause=0.003,
+            client=claviger.Client,
+            stop_on_error=True,
         )
-        large = injection.Writers(
-            self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04
+        large = claviger.Writer(
+            self.server,
+            1,
+            prefix=prefix + b'l',
+            token=token,
+            value=os.urandom(1200000),
+            pause=0.04,
+            client=claviger.Client,
+            stop_on_error=True,
         )
-        gateway = injection.Writers(
-            self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient
+        gateway = claviger.Writer(
+            self.server,
+            1,
+            prefix=prefix + b'j',
+            token=token,
+            value=b'j' * 100,
+            pause=0.005,
+            client=JsonClient,
+            stop_on_error=True,
         )
         user = leasework.User(self.server, self.rounds, token)
         user.start()
@@ -216,7 +238,7 @@ class Trial:
         wait_until(
             lambda: writers.errors
             or not user.is_alive()
-            or writers.count() >= nputs
+            or len(writers.acknowledged) >= nputs
             and user.renewals,
             60,
         )
@@ -280,7 +302,7 @@ class Trial:
         wrong_leases = leasework.check(
             [user], self.restarted, self.died, leases, keys, seen
         )
-        missing, _, _ = injection.missing_of(client, acknowledged, prefix)
+        missing, _, _ = missing_of(client, acknowledged, prefix)
         gateway = JsonClient(self.server, token=client.token)
         kept = {
             kv.key: kv.mod_revision

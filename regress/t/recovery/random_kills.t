@@ -18,6 +18,7 @@ from claviger.client.jsonclient import JsonClient
 from claviger.faults import injection
 from claviger.workload.leasework import User, check, revoke_long, state_of
 from claviger.workload.watchcheck import Follower
+from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
 KILLS = claviger.scaled(8)
@@ -43,9 +44,21 @@ def main():
     bad_watches = []
     slowest = leases = through_gateway = 0
     for i in range(KILLS):
-        writers = injection.Writers(server, 14, b'w/%d/' % i, value=b'x' * 200)
-        gateway = injection.Writers(
-            server, 2, b'w/%d/j' % i, value=b'x' * 200, make=JsonClient
+        writers = claviger.Writer(
+            server,
+            14,
+            prefix=b'w/%d/' % i,
+            value=b'x' * 200,
+            client=claviger.Client,
+            stop_on_error=True,
+        )
+        gateway = claviger.Writer(
+            server,
+            2,
+            prefix=b'w/%d/j' % i,
+            value=b'x' * 200,
+            client=JsonClient,
+            stop_on_error=True,
         )
         users = [User(server, i * 2 + n) for n in range(2)]
         for user in users:
@@ -53,8 +66,8 @@ def main():
         # the random moment is one of the load, however long that takes to begin
         claviger.wait_until(
             lambda: writers.errors
-            or writers.count() > 20
-            and gateway.count() > 1
+            or len(writers.acknowledged) > 20
+            and len(gateway.acknowledged) > 1
             and all(user.leases for user in users),
             60,
         )
@@ -64,7 +77,7 @@ def main():
         died = time.time()
         new = writers.end() + gateway.end()
         acknowledged += new
-        through_gateway += gateway.count()
+        through_gateway += len(gateway.acknowledged)
         for user in users:
             user.end()
         start = time.monotonic()
@@ -81,7 +94,7 @@ def main():
             bad_watches += follower.check(new + puts, revision)
         # all of it now and then, and at the end; else what is new
         whole = i % 20 == 0 or i == KILLS - 1
-        missing, _, found = injection.missing_of(
+        missing, _, _ = missing_of(
             client,
             acknowledged if whole else new,
             b'w/' if whole else b'w/%d/' % i,

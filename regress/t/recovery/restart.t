@@ -5,7 +5,6 @@ tokens are gone, and a dead backend costs its own connection only."""
 import contextlib
 import os
 import signal
-import threading
 
 import grpc
 
@@ -105,43 +104,18 @@ def check_same(server, before, old_token, how):
     return client
 
 
-def writer(client, number, acknowledged, stop):
-    """One key after the other, each acknowledged before the next; no other
-    writer has these keys."""
-    i = 0
-    while not stop.is_set():
-        key = b'w/%d/%d' % (number, i)
-        try:
-            acknowledged.append(
-                (key, client.put(key, b'%d' % i).header.revision)
-            )
-            i += 1
-        except grpc.RpcError:
-            return
-
-
 def kill_under_load(server, kill):
-    lists = [[] for _ in range(4)]
-    stop = threading.Event()
-    threads = [
-        threading.Thread(
-            target=writer, args=(log_in(server, 'root', 'root'), i, one, stop)
-        )
-        for i, one in enumerate(lists)
-    ]
-    for thread in threads:
-        thread.start()
-    # a loaded machine takes its time: the kill has to come amid the load
-    claviger.wait_until(
-        lambda: sum(map(len, lists)) >= 400
-        or not any(t.is_alive() for t in threads),
-        120,
+    writer = claviger.Writer(
+        server,
+        4,
+        token=token_of(server, 'root', 'root'),
+        client=claviger.Client,
+        stop_on_error=True,
     )
+    # a loaded machine takes its time: the kill has to come amid the load
+    writer.wait(400, 120)
     kill()
-    stop.set()
-    for thread in threads:
-        thread.join()
-    return [pair for one in lists for pair in one]
+    return writer.end()
 
 
 def check_acknowledged(server, acknowledged, how):

@@ -112,6 +112,7 @@ def test_whole_while_written(world):
     stop, errors, written = threading.Event(), [], [0] * 16
 
     def write(n):
+        """Not a claviger.Writer, because only a transaction can be torn."""
         client = claviger.Client(world.server)
         i = 0
         try:

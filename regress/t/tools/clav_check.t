@@ -688,11 +688,13 @@ def check_random_kills(rounds):
     for i in range(rounds):
         SERVER.start()
         root = as_root()
-        writers = injection.Writers(
+        writers = claviger.Writer(
             SERVER,
             3,
             token=root.token,
             value=b'v' * RANDOM.choice([10, 3000, 40000]),
+            client=claviger.Client,
+            stop_on_error=True,
         )
         time.sleep(RANDOM.random() / 3)
         dump = run('clav_logdump', DATA, '--stats')

@@ -504,6 +504,7 @@ def change_ca_under_load():
                 )
 
     def write(i):
+        """Not a claviger.Writer, because connect() replaces the clients."""
         while not stop.wait(0.002):
             errors.append(claviger.error_of(lambda: clients[i].put(b'k')))
             nwrites[i] += 1

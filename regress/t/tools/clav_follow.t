@@ -136,8 +136,9 @@ def events_at(root, first):
     return events
 
 
-class Writer:
-    """Puts, transactions, deletions and leases at etcd during a with statement."""
+class MixedChanges:
+    """Puts, transactions, deletions and leases at etcd during a with
+    statement.  claviger.Writer does not serve, because it only puts."""
 
     def __enter__(self):
         self.is_over = threading.Event()
@@ -244,7 +245,7 @@ def fill(root):
 
 def test_trial():
     root = as_root(old)
-    with Writer():
+    with MixedChanges():
         copy = make_server(TRIAL, 'trial')
         follower = Background(RUN)
         root.call('KV/DeleteRange', key=b'/many/0', range_end=b'/many/2')
@@ -302,7 +303,7 @@ def test_trial():
 
 def test_switch_over(root):
     seen = revision_at(root)
-    with Writer():
+    with MixedChanges():
         keeper = Background(KEEP)
         keeper.says(
             'renewing the leases of "%s"' % old.url,

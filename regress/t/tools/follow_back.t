@@ -8,14 +8,18 @@ cluster of production.md.
 """
 import os
 import re
-import types
 
 import claviger
 from claviger import ROOT_PASSWORD, Cluster, pb
 from claviger import tool as run_tool
 from claviger.client import console
 from claviger.deployment import document, migration
-from claviger.deployment.clavfollow import FENCED, Tool, Writer, accepts_writes
+from claviger.deployment.clavfollow import (
+    FENCED,
+    Tool,
+    accepts_writes,
+    writer_at,
+)
 
 TAP = claviger.Tap()
 LOGIN = migration.new_path(b'root:' + ROOT_PASSWORD.encode())
@@ -175,11 +179,10 @@ def test_cluster():
     os.chmod(key, 0o600)
     cluster = start(3, env=dict(CLAVIGER_ENCRYPTION_KEY_FILE=key))
     back = WayBack(cluster, '--encryption-key-file', key)
-    with Writer(types.SimpleNamespace(old=[], new=cluster)) as writer:
+    with writer_at(cluster) as writer:
         test_failures(back)
         token = cluster[0].login('root', ROOT_PASSWORD)
-        before = len(writer.acknowledged)
-        cluster.wait(lambda: len(writer.acknowledged) > before, 'a write')
+        assert writer.wait(1)
         tool = back.tool(
             stop='kill -9 -%d -%d'
             % (cluster[0].process.pid, cluster[1].process.pid)
@@ -197,7 +200,7 @@ def test_cluster():
         migration.start_etcd(back.output), 'root', ROOT_PASSWORD
     )
     TAP.equal(
-        {each[1:] for each in writer.acknowledged}
+        set(writer.acknowledged)
         - {
             (kv.key, kv.mod_revision)
             for kv in root.call('KV/Range', **migration.ALL).kvs

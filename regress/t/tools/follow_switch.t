@@ -11,7 +11,7 @@ import claviger
 from claviger import ROOT_PASSWORD, pb
 from claviger.client import console
 from claviger.deployment import migration
-from claviger.deployment.clavfollow import Pair, Tool, Writer, keys
+from claviger.deployment.clavfollow import Pair, Tool, keys, writer_at
 from claviger.server import etcd
 
 TAP = claviger.Tap()
@@ -37,7 +37,8 @@ def wait_for_write(writer, cluster):
     before = len(writer.acknowledged)
     cluster.wait(
         lambda: any(
-            each[0] is cluster for each in writer.acknowledged[before:]
+            writer.server_of[key].cluster is cluster
+            for key, _ in writer.acknowledged[before:]
         ),
         'a write',
         120,
@@ -48,7 +49,7 @@ def check_writes(pair, writer):
     order = [
         cluster
         for cluster, _ in itertools.groupby(
-            each[0] for each in writer.acknowledged
+            writer.server_of[key].cluster for key, _ in writer.acknowledged
         )
     ]
     TAP.ok(
@@ -58,7 +59,7 @@ def check_writes(pair, writer):
     pair.new.wait_applied()
     stored = {(kv.key, kv.mod_revision) for kv in keys(pair.new)}
     TAP.equal(
-        {each[1:] for each in writer.acknowledged} - stored,
+        set(writer.acknowledged) - stored,
         set(),
         'the new cluster has every acknowledged write at its original revision',
     )
@@ -241,7 +242,7 @@ def test_single_members():
     pair.switch('--dry-run').expect(
         TAP, 0, 'passed', 'a dry run passes for an empty etcd'
     )
-    with Writer(pair) as writer:
+    with writer_at(pair.old, pair.new) as writer:
         test_failures(pair)
         test_kills(pair, writer)
         wait_for_write(writer, pair.new)
@@ -537,7 +538,7 @@ def test_survivors():
 def test_lost_leaders():
     pair = Pair(3)
     follower = pair.tool('run').until('following at')
-    with Writer(pair) as writer:
+    with writer_at(pair.old, pair.new) as writer:
         wait_for_write(writer, pair.old)
         for cluster in pair.old, pair.new:
             cluster.move_leader(cluster[0])

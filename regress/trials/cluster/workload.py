@@ -8,6 +8,9 @@ just then.
 
 Further clients put through etcd's Go client, which has all endpoints, short
 deadlines, and its own rules for repeating a call.
+
+claviger.Writer does not serve, because the checker needs the begin, the end and
+the result of every read and change.
 """
 
 import itertools
@@ -170,7 +173,7 @@ class Workload:
 
     def start(self):
         threading.Thread(target=self._watch, daemon=True).start()
-        writer = goclient.Writer(ROOT_PASSWORD)
+        writer = goclient.RootClient(ROOT_PASSWORD)
         self._put_by_go(writer, self.cells[0], PATIENT_SECONDS)
         self._clients = [
             threading.Thread(target=self._client, args=[number], daemon=True)

@@ -2,15 +2,10 @@
 between them."""
 
 import atexit
-import concurrent.futures
-import itertools
 import os
 import re
 import signal
 import subprocess
-import threading
-
-import grpc
 
 import claviger
 from claviger import ROOT_PASSWORD, Cluster
@@ -175,37 +170,9 @@ def put_many(member, prefix, count):
         )
 
 
-class Writer:
-    """Puts new keys at all members of both clusters in turn, and notes which
-    cluster has acknowledged each."""
-
-    def __init__(self, pair):
-        self.is_over = threading.Event()
-        self.acknowledged = []
-        self.members = [*pair.old, *pair.new]
-
-    def __enter__(self):
-        self.writing = concurrent.futures.ThreadPoolExecutor().submit(
-            self.write
-        )
-        return self
-
-    def write(self):
-        for i, member in enumerate(itertools.cycle(self.members)):
-            if self.is_over.wait(0.02):
-                return
-            try:
-                key = b'/writer/%d' % i
-                self.acknowledged.append(
-                    (
-                        member.cluster,
-                        key,
-                        member.put(key, b'', timeout=2).header.revision,
-                    )
-                )
-            except grpc.RpcError:
-                pass
-
-    def __exit__(self, *error):
-        self.is_over.set()
-        self.writing.result()
+def writer_at(*clusters):
+    """A Writer that tries all members of these clusters in turn."""
+    members = [member for cluster in clusters for member in cluster]
+    return claviger.Writer(
+        members, prefix=b'/writer/', value=b'', pause=0.02, timeout=2
+    )

@@ -3,7 +3,6 @@ process of a running server, looking at its processes, load that must not
 fail, and a record of what has been acknowledged."""
 
 import atexit
-import http.client
 import json
 import os
 import random
@@ -12,7 +11,6 @@ import signal
 import socket
 import struct
 import subprocess
-import threading
 import time
 
 import grpc
@@ -288,75 +286,6 @@ class Load:
             answer.get('requests', answer.get('count', 0)),
             out,
         )
-
-
-class Writers:
-    """Threads that write one key after the other and note what was
-    acknowledged, with its revision.  make: JsonClient for the gateway."""
-
-    def __init__(
-        self,
-        server,
-        n,
-        prefix=b'w/',
-        token=None,
-        value=b'x',
-        pause=0,
-        make=claviger.Client,
-    ):
-        self.make = make
-        self.acknowledged = [[] for _ in range(n)]
-        self.attempted = [0] * n
-        self.errors = []
-        self.stop = threading.Event()
-        self.prefix = prefix
-        self.pause = pause
-        self.threads = [
-            threading.Thread(target=self._run, args=(server, i, token, value))
-            for i in range(n)
-        ]
-        for thread in self.threads:
-            thread.start()
-
-    def _run(self, server, i, token, value):
-        client = self.make(server, token=token)
-        try:
-            while not self.stop.is_set():
-                key = b'%s%d/%d' % (self.prefix, i, self.attempted[i])
-                self.attempted[i] += 1
-                self.acknowledged[i].append(
-                    (key, client.put(key, value).header.revision)
-                )
-                self.stop.wait(self.pause)
-        except grpc.RpcError as error:
-            self.errors.append((error.code(), error.details()))
-        except (OSError, http.client.HTTPException) as error:
-            self.errors.append(repr(error))
-        finally:
-            client.close()
-
-    def end(self):
-        self.stop.set()
-        for thread in self.threads:
-            thread.join()
-        return [pair for one in self.acknowledged for pair in one]
-
-    def count(self):
-        return sum(len(one) for one in self.acknowledged)
-
-
-def missing_of(client, acknowledged, prefix=b'w/', others=()):
-    """Acknowledged puts that are not there with their revision, and revisions
-    between those of what is there that belong neither to it nor to others."""
-    end = prefix[:-1] + bytes([prefix[-1] + 1])
-    found = {
-        kv.key: kv.mod_revision
-        for kv in client.range(prefix, range_end=end, keys_only=True).kvs
-    }
-    missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
-    known = set(found.values()) | set(others)
-    gaps = sorted(set(range(min(known), max(known))) - known) if known else []
-    return missing, gaps, found
 
 
 def self_signed(directory):

@@ -80,7 +80,7 @@ def build(source=SOURCE, program=PROGRAM):
     return '' if done.returncode == 0 else done.stdout + done.stderr
 
 
-class Writer:
+class RootClient:
     """One clientv3.Client of root.  It logs in at the first put, and ends with
     this process."""
 
@@ -123,10 +123,12 @@ class Writer:
 
 
 class Load:
-    """Each writer counts in a key of its own, with one put at a time."""
+    """Each writer counts in a key of its own, with one put at a time.
+    claviger.Writer does not serve, because the retries and the failover of
+    etcd's Go client are under test."""
 
     def __init__(self, endpoints, password, writers, **env):
-        self.client = Writer(password, **env)
+        self.client = RootClient(password, **env)
         self.endpoints = endpoints
         self.results = [[] for _ in range(writers)]
         self.is_over = False

@@ -1,5 +1,6 @@
 """Work with leases that can be checked after a crash: somebody who grants them,
-hangs keys on them, renews and revokes, and notes what was acknowledged."""
+hangs keys on them, renews and revokes, and notes what was acknowledged.
+claviger.Writer does not serve, because it knows nothing of leases."""
 
 import collections
 import random
