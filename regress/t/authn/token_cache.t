@@ -16,7 +16,6 @@ import hmac
 import json
 import os
 import signal
-import struct
 import time
 
 import grpc
@@ -545,13 +544,6 @@ def check_late_reply():
     """A module's token comes again while its first check is queued, and the
     second request is cancelled."""
 
-    def receive_until(text):
-        data = b''
-        while text not in data:
-            more = raw.socket.recv(65536)
-            assert more
-            data += more
-
     jwks = claviger.path('jwks')
 
     def publish(key):
@@ -592,23 +584,19 @@ def check_late_reply():
     reload(server)
     wait_until(lambda: read(server, token) is None)
 
-    raw, frames = injection.Raw(server, token), []
-    send, raw._send = raw._send, frames.append
-    for raw.token in [token] + ['junk%d' % i for i in range(32)] + [token]:
-        last = raw.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'b'))
-    frames.append(raw._frame(3, 0, last, struct.pack('>I', 8)))
-    raw._send = send
-    send(b''.join(frames))
-    assert raw.wait(last - 2)
+    connection = Connection(server.port, timeout=60)
+    with connection.batch():
+        calls = [
+            Call(connection, 'KV/Range', each, key=b'b')
+            for each in [token] + ['junk%d' % i for i in range(32)] + [token]
+        ]
+        calls[-1].cancel()
+    assert calls[-2].wait_end()
     create = pb.WatchCreateRequest(
         key=b'a', start_revision=root.put(b'a', b'EVENT').header.revision
     )
-    raw.send(
-        'etcdserverpb.Watch/Watch',
-        pb.WatchRequest(create_request=create),
-        ends=False,
-    )
-    receive_until(b'EVENT')
+    watch = Call(connection, 'Watch/Watch', token, create_request=create)
+    assert connection.read_until(lambda: b'EVENT' in watch.data)
     publish(make_key('next issuer'))
     TAP.ok(
         wait_until(

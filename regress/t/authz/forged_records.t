@@ -9,9 +9,9 @@ import os
 import re
 
 import claviger
-from claviger import Cluster, pb, tool, wait_until
+from claviger import Cluster, tool, wait_until
 from claviger.auth import access
-from claviger.faults import injection
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
 SESSIONAUTH_BYTES = 72
@@ -36,19 +36,14 @@ def reload_rules(member, rule=''):
     witness.close()
 
 
-class Backend(injection.Raw):
+class Backend(Connection):
     def __init__(self, member):
-        super().__init__(member, None)
+        super().__init__(member.port)
         self.member = member
 
     def obey(self, letter, argument=b''):
         position = os.path.getsize(self.member.log)
-        self.wait(
-            self.send(
-                'etcdserverpb.KV/Range',
-                pb.RangeRequest(key=b'obey:' + letter + argument),
-            )
-        )
+        Call(self, 'KV/Range', key=b'obey:' + letter + argument).wait_end()
         return self.member.cluster.wait(
             lambda: re.search('obeyed:(.*);', self.member.log_since(position)),
             'the attacker',

@@ -15,7 +15,7 @@ import threading
 import claviger
 from claviger import Cluster, pb
 from claviger.auth import access
-from claviger.faults import injection
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
 SLOTS = 150  # more than the server has
@@ -128,13 +128,14 @@ def start(*args):
     )
     cluster.enable_auth()
     for _ in range(SLOTS):
-        client = injection.Raw(member, cluster.token)
-        client.wait(
-            client.send(
-                'etcdserverpb.KV/Put',
-                pb.PutRequest(key=b'/secret/gone', value=marked('gone')),
-            )
-        )
+        client = Connection(member.port)
+        Call(
+            client,
+            'KV/Put',
+            cluster.token,
+            key=b'/secret/gone',
+            value=marked('gone'),
+        ).wait_end()
         client.close()
     return member
 

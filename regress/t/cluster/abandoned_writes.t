@@ -7,10 +7,10 @@ import socket
 import threading
 
 import claviger
-from claviger import Cluster, pb
+from claviger import Cluster
 from claviger.auth.access import outcome
-from claviger.client import jsonclient, rawhttp2
-from claviger.faults import injection
+from claviger.client import jsonclient
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
 # A request lives for 5 s and two election timeouts, and each scene must end
@@ -56,12 +56,11 @@ def settle(member):
 
 
 def begin_grant(member, user):
-    connection = injection.Raw(member, member.cluster.token)
-    connection.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
-    connection.wait(connection.stream)
-    return connection, lambda: connection.send(
-        'etcdserverpb.Auth/UserGrantRole',
-        pb.AuthUserGrantRoleRequest(user=user, role='app'),
+    connection = Connection(member.port, timeout=60)
+    token = member.cluster.token
+    Call(connection, 'KV/Range', token, key=b'k').wait_end()
+    return connection, lambda: Call(
+        connection, 'Auth/UserGrantRole', token, user=user, role='app'
     )
 
 
@@ -75,12 +74,8 @@ def leader_is_cut_off(cluster):
 
     def send():
         grant()
-        raw.send(
-            'etcdserverpb.KV/Put', pb.PutRequest(key=b'cancelled', value=b'old')
-        )
-        raw.send(
-            'etcdserverpb.KV/Put', pb.PutRequest(key=b'awaited', value=b'once')
-        )
+        Call(raw, 'KV/Put', cluster.token, key=b'cancelled', value=b'old')
+        Call(raw, 'KV/Put', cluster.token, key=b'awaited', value=b'once')
         http.request(
             'POST',
             '/v3/auth/user/grant',
@@ -95,17 +90,16 @@ def leader_is_cut_off(cluster):
         )
 
     wait_taken(old, 4, send)
-    for stream in (raw.stream - 4, raw.stream - 2):
-        raw.socket.sendall(
-            rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08')
-        )
+    _, granting, cancelled, awaited = raw.calls.values()
+    granting.cancel()
+    cancelled.cancel()
     http.close()
     new = cluster.leader(cluster.others(old))
     new.put('k', 'new')
     new.put('cancelled', 'new')
     revoke(new, 'deadline', 'cancel', 'json')
     cluster.heal()
-    raw.wait(raw.stream)
+    awaited.wait_end()
     settle(old)
     TAP.equal(
         [new.get('k'), new.get('cancelled')],
@@ -137,9 +131,7 @@ def follower_has_no_leader(cluster):
         2,
         lambda: (
             grant(),
-            raw.send(
-                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'old')
-            ),
+            Call(raw, 'KV/Put', cluster.token, key=b'k', value=b'old'),
         ),
     )
     backend = claviger.backend_of(follower, raw.socket)
@@ -166,7 +158,8 @@ def forward_is_delayed(cluster):
     raw.close()
     revoke(leader, 'delayed', 'paused')
     cluster.heal()
-    awaited.wait(awaited.stream)
+    _, granting = awaited.calls.values()
+    granting.wait_end()
     settle(follower)
     TAP.equal(
         roles(leader, 'delayed'),
@@ -214,11 +207,9 @@ def backend_is_paused(cluster):
         backend = claviger.backend_of(member, raw.socket)
         os.kill(backend, signal.SIGSTOP)
         cluster.wait(lambda: claviger.is_stopped(backend), 'the stop')
-        stream = grant()
+        call = grant()
         if how == 'reset':
-            raw.socket.sendall(
-                rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08')
-            )
+            call.cancel()
         raw.socket.shutdown(socket.SHUT_WR)
         revoke(member, 'paused')
         member.points.arm(*SLOW_SUBMIT, backend)

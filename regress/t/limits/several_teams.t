@@ -86,7 +86,7 @@ class Connection(rawgrpc.Connection):
         )
 
     def begin(self, method, **fields):
-        return rawgrpc.Call(self, 'etcdserverpb.' + method, **fields)
+        return rawgrpc.Call(self, method, **fields)
 
     def call(self, method, **fields):
         return self.begin(method, **fields).next()

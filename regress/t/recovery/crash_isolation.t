@@ -24,6 +24,7 @@ import grpc
 import claviger
 from claviger import error_of, pb, raft_worker, wait_until
 from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection
 from claviger.faults import injection
 from claviger.workload.watchcheck import Follower
 
@@ -67,50 +68,44 @@ CRASHES = ('kill', 'abort')
 random.seed(claviger.SEED)
 
 
-PUT, RANGE, LOGIN = (
-    'etcdserverpb.KV/Put',
-    'etcdserverpb.KV/Range',
-    'etcdserverpb.Auth/Authenticate',
-)
-LEASE, WATCH = 'etcdserverpb.Lease/', 'etcdserverpb.Watch/Watch'
-LOGIN_REQUEST = pb.AuthenticateRequest(name='root', password='root')
-
-
-class Victim(injection.Raw):
+class Victim(Connection):
     """A connection of its own, and the process behind it."""
 
     def __init__(self, server, token):
-        super().__init__(server, token)
-        if not self.wait(self.send(RANGE, pb.RangeRequest(key=b'k'))):
+        super().__init__(server.port, timeout=60)
+        self.token = token
+        if not Call(self, 'KV/Range', self.token, key=b'k').wait_end():
             raise RuntimeError('a new connection was not served')
         self.pid = claviger.backend_of(server, self.socket)
 
     def send_all(self):
         """Requests of all kinds at one time; nobody waits for their answers."""
-        self.send(PUT, pb.PutRequest(key=b'victim', value=VALUE))
-        self.send(RANGE, pb.RangeRequest(key=b'\0', range_end=b'\0', limit=50))
-        self.send(PUT, pb.PutRequest(key=b'victim2', value=VALUE * 100))
-        self.send(LOGIN, LOGIN_REQUEST)
+        Call(self, 'KV/Put', self.token, key=b'victim', value=VALUE)
+        Call(self, 'KV/Range', self.token, key=b'\0', range_end=b'\0', limit=50)
+        Call(self, 'KV/Put', self.token, key=b'victim2', value=VALUE * 100)
+        self.send_login()
+
+    def send_login(self):
+        Call(
+            self, 'Auth/Authenticate', self.token, name='root', password='root'
+        )
 
     def send_streams(self):
         """A watch that the load's puts wake, a lease and its renewal, a
         snapshot."""
-        self.send(
-            WATCH,
-            pb.WatchRequest(
-                create_request=pb.WatchCreateRequest(key=b'\0', range_end=b'\0')
-            ),
-            False,
+        Call(
+            self,
+            'Watch/Watch',
+            self.token,
+            create_request=pb.WatchCreateRequest(key=b'\0', range_end=b'\0'),
         )
-        self.send(LEASE + 'LeaseGrant', pb.LeaseGrantRequest(TTL=2))
-        self.send(
-            LEASE + 'LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=1), False
-        )
-        self.send('etcdserverpb.Maintenance/Snapshot', pb.SnapshotRequest())
+        Call(self, 'Lease/LeaseGrant', self.token, TTL=2)
+        Call(self, 'Lease/LeaseKeepAlive', self.token, ID=1)
+        Call(self, 'Maintenance/Snapshot', self.token)
 
     def is_gone(self):
         """The client sees the end of its connection."""
-        return not self.wait(0)
+        return self.wait_closed()
 
 
 class GatewayVictim:
@@ -187,8 +182,8 @@ def crash_at(server, points, point, token):
     action = random.choice(CRASHES)
     if point in AT_START:
         armed = points.arm(point, action)
-        victim = injection.Raw(server, token)
-        gone = not victim.wait(0)
+        victim = Connection(server.port, timeout=60)
+        gone = victim.wait_closed()
     else:
         victim = (GatewayVictim if point in IN_GATEWAY else Victim)(
             server, token
@@ -201,7 +196,7 @@ def crash_at(server, points, point, token):
         elif point in AT_END:
             victim.socket.shutdown(socket.SHUT_WR)
         else:
-            victim.send(LOGIN, LOGIN_REQUEST)
+            victim.send_login()
         gone = victim.is_gone()
     victim.close()
     # a process that ends by itself passes its last point after the connection

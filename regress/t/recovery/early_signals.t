@@ -12,8 +12,8 @@ import signal
 import subprocess
 
 import claviger
-from claviger import pb, raft_worker, wait_until
-from claviger.faults import injection
+from claviger import raft_worker, wait_until
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
 BEGINS = ('child-begins', 'stop')
@@ -66,7 +66,7 @@ def end_of(server):
 def check_reload_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = injection.Raw(server)
+    client = Connection(server.port)
     child = stopped(server)
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(
@@ -75,9 +75,7 @@ def check_reload_of_backend(server, points):
     )
     os.kill(child, signal.SIGCONT)
     TAP.ok(
-        client.wait(
-            client.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
-        ),
+        Call(client, 'KV/Range', key=b'k').wait_end(),
         'a backend that was starting during a reload serves its client',
         server.log_since(position),
     )
@@ -87,7 +85,7 @@ def check_reload_of_backend(server, points):
 def check_stop_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = injection.Raw(server)
+    client = Connection(server.port)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
     TAP.ok(
@@ -158,13 +156,9 @@ def check_stop_while_starting_over(server, points, signo):
     """The raft worker has died, and the postmaster is stopped while it waits
     for the backends' ends."""
     server.start()
-    client = injection.Raw(server)
+    client = Connection(server.port)
     TAP.ok(
-        client.wait(
-            client.send(
-                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
-            )
-        ),
+        Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered before the raft worker is killed',
     )
     position = os.path.getsize(server.log)
@@ -193,13 +187,9 @@ def check_stop_while_starting_over(server, points, signo):
 def check_stopped_backend(server):
     """A backend that is stopped holds up neither a restart nor a stop."""
     server.start()
-    client = injection.Raw(server)
+    client = Connection(server.port)
     TAP.ok(
-        client.wait(
-            client.send(
-                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
-            )
-        ),
+        Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered before the raft worker is killed',
     )
     position = os.path.getsize(server.log)
@@ -210,13 +200,9 @@ def check_stopped_backend(server):
         'the server restarts even though a backend is suspended',
     )
     client.close()
-    client = injection.Raw(server)
+    client = Connection(server.port)
     TAP.ok(
-        client.wait(
-            client.send(
-                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'v')
-            )
-        ),
+        Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered after the restart',
     )
     os.kill(claviger.backend_of(server, client.socket), signal.SIGSTOP)

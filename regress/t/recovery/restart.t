@@ -10,10 +10,9 @@ import grpc
 
 import claviger
 from claviger import authpb, error_of, pb, token_of
-from claviger.faults import injection
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
-KV = 'etcdserverpb.KV/'
 ROUNDS = claviger.scaled(5)
 
 
@@ -212,9 +211,9 @@ def main():
     # a backend: its own connection and nothing else
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
     other.put(b'a', b'1')
-    mine = injection.Raw(server, one.token)
+    mine = Connection(server.port)
     TAP.ok(
-        mine.wait(mine.send(KV + 'Put', pb.PutRequest(key=b'a', value=b'2'))),
+        Call(mine, 'KV/Put', one.token, key=b'a', value=b'2').wait_end(),
         'a put is answered on the connection whose backend will be killed',
     )
     backend = claviger.backend_of(server, mine.socket)
@@ -223,7 +222,7 @@ def main():
         all(other.put(b'a', b'%d' % i).header.revision for i in range(50)),
         'other connections keep working when a backend is killed',
     )
-    TAP.ok(not mine.wait(0), 'the connection of a killed backend is closed')
+    TAP.ok(mine.wait_closed(), 'the connection of a killed backend is closed')
     TAP.ok(
         claviger.wait_until(lambda: backend not in claviger.children(server)),
         'the dead backend is reaped',

@@ -8,8 +8,6 @@ import os
 import random
 import resource
 import signal
-import socket
-import struct
 import subprocess
 import time
 
@@ -89,126 +87,6 @@ def auth_state(client):
         'revision': status.authRevision,
         'enabled': status.enabled,
     }
-
-
-class Raw:
-    """One HTTP/2 connection that never connects again by itself, as grpc's
-    does, and does not decode its answers."""
-
-    def __init__(self, server, token=None, timeout=60):
-        self.server = server
-        self.token = token
-        self.stream = -1
-        self.rest = b''
-        self.socket = socket.create_connection(
-            ('127.0.0.1', server.port), timeout * claviger.SLOW
-        )
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # a window that takes all answers of a short life
-        self._send(
-            b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
-            + self._frame(4, 0, 0, b'\0\x04\x7f\xff\xff\xff')
-            + self._frame(8, 0, 0, b'\x7f\0\0\0')
-        )
-
-    def _send(self, data):
-        try:
-            self.socket.sendall(data)
-        except OSError:
-            pass  # the other end is dead already: wait() tells
-
-    @staticmethod
-    def _frame(kind, flags, stream, payload):
-        return (
-            struct.pack(
-                '>BHBBI',
-                len(payload) >> 16,
-                len(payload) & 0xFFFF,
-                kind,
-                flags,
-                stream,
-            )
-            + payload
-        )
-
-    @staticmethod
-    def _text(text):
-        text = text.encode()
-        if len(text) < 127:
-            return bytes([len(text)]) + text
-        rest = len(text) - 127
-        return (
-            bytes([127])
-            + (
-                bytes([rest % 128 + 128, rest // 128])
-                if rest >= 128
-                else bytes([rest])
-            )
-            + text
-        )
-
-    def send(self, method, request, ends=True):
-        """Begin a request; returns its stream.  ends: no more messages follow."""
-        self.stream += 2
-        headers = [
-            (':method', 'POST'),
-            (':scheme', 'http'),
-            (':path', '/' + method),
-            (':authority', 'x'),
-            ('te', 'trailers'),
-            ('content-type', 'application/grpc'),
-        ]
-        if self.token:
-            headers.append(('token', self.token))
-        block = b''.join(
-            b'\0' + self._text(n) + self._text(v) for n, v in headers
-        )
-        data = request.SerializeToString()
-        data = b'\0' + struct.pack('>I', len(data)) + data
-        out = self._frame(1, 4, self.stream, block)
-        for i in range(0, len(data), 16384):
-            out += self._frame(
-                0,
-                1 if ends and i + 16384 >= len(data) else 0,
-                self.stream,
-                data[i : i + 16384],
-            )
-        self._send(out)
-        return self.stream
-
-    def _exactly(self, n):
-        while len(self.rest) < n:
-            more = self.socket.recv(65536)
-            if not more:
-                raise ConnectionError('closed')
-            self.rest += more
-        data, self.rest = self.rest[:n], self.rest[n:]
-        return data
-
-    def wait(self, stream):
-        """True when the stream has ended, False if the connection did first."""
-        try:
-            while True:
-                high, low, kind, flags, number = struct.unpack(
-                    '>BHBBI', self._exactly(9)
-                )
-                self._exactly(high << 16 | low)
-                if kind == 4 and not flags & 1:
-                    self.socket.sendall(self._frame(4, 1, 0, b''))
-                if number == stream and (
-                    kind in (0, 1) and flags & 1 or kind == 3
-                ):
-                    return True
-        except TimeoutError:
-            raise RuntimeError(
-                'neither an answer nor an end of the connection; the server says:\n'
-                + open(self.server.log).read()[-5000:]
-            )
-        except OSError:
-            return False
-
-    def close(self):
-        self.socket.close()
 
 
 class Load:
