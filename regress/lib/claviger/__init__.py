@@ -58,6 +58,8 @@ from claviger.server.processes import (
     connect,
     descriptors,
     is_stopped,
+    live_children,
+    only_worker_left,
     ports_of,
     private_kb,
     processes,

@@ -12,7 +12,7 @@ import urllib.request
 
 import claviger
 from claviger import Stream, text_of, token_of, wait_until
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
@@ -144,7 +144,7 @@ def test_peer():
     path = os.path.join(server.dir, 'socket')
     server.url += ',unix://' + path
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     me = pwd.getpwuid(os.getuid()).pw_name
     set_rules(
         server,
@@ -270,7 +270,7 @@ def test_listener_for_both():
     )
     server.url += ',' + server.url.replace('http:', 'https:')
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     log_in = lambda: [
         text_of(lambda: token_of(server, 'alice', 'alice', **tls))
         for tls in ({}, {'ca': ca})
@@ -538,7 +538,7 @@ def main():
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS, env=POINTS.env()
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     test_root_locked_out(server)
     test_passwords_and_tokens(server)
     test_mistakes(server)

@@ -11,11 +11,11 @@ import time
 
 import claviger
 from claviger import path, write
+from claviger.auth import access
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.webservice import Service, make_certificates
 from claviger.client import console, httpconn
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 RESERVED = {'root', 'clav_snapshot', 'clav_console'}
@@ -604,7 +604,7 @@ for provider in 'simple', 'jwt,sign-method=RS256,priv-key=' + path('own'):
         console=True,
     ).start()
     AUDIT = open(path('audit'))
-    injection.set_up_auth(SERVER)
+    access.set_up_auth(SERVER)
     configure('')
     ROOT = console.Client(SERVER, path=SERVER.socket_path)
     ROOT.ask(

@@ -21,7 +21,6 @@ from claviger.auth import access
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import unb64
 from claviger.auth.jwts import url64 as b64
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
@@ -348,7 +347,7 @@ def check_verify_only():
     lease = client.call('Lease/LeaseGrant', TTL=2).ID
     client.put(b'leased', b'x', lease=lease)
     client.close()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     TAP.equal(
         error_of(lambda: token_of(server, 'alice', 'alice')),
         VERIFY_ONLY,
@@ -398,7 +397,7 @@ def check_families():
         server = start(
             'sign-method=%s,priv-key=%s' % (method, path(key + '.key'))
         )
-        injection.set_up_auth(server)
+        access.set_up_auth(server)
         token = token_of(server, 'alice', 'alice')
         head, claims, signature = token.split('.')
         forged = '.'.join(
@@ -460,7 +459,7 @@ def main():
         'pub-key=%s,priv-key=%s,sign-method=RS256,ttl=10m'
         % (path('jwt.pub'), path('jwt.key'))
     )
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     root.call('Auth/UserAdd', name='bob', password='bob')
     root.call('Auth/UserGrantRole', user='bob', role='r')

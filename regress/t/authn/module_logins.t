@@ -19,8 +19,7 @@ import grpc
 
 import claviger
 from claviger import wait_until
-from claviger.auth import webservice
-from claviger.faults import injection
+from claviger.auth import access, webservice
 
 TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
@@ -170,7 +169,7 @@ def test_abandoned():
     wait_until(lambda: DIRECTORY.asked)
     for login in flood:
         login.close()
-    injection.only_worker_left(SERVER)
+    claviger.only_worker_left(SERVER)
     DIRECTORY.is_open.set()
     TAP.equal(
         [Login('ann', 'right').error(), DIRECTORY.asked],
@@ -365,7 +364,7 @@ def test_hang_up_early():
         call.cancel()
     hang_up(client, login)
     os.kill(authenticator, signal.SIGCONT)
-    injection.only_worker_left(SERVER)
+    claviger.only_worker_left(SERVER)
     wait_until(lambda: len(events(name='early')) >= 7, 30)
     TAP.equal(
         len(events(name='early')),
@@ -466,7 +465,7 @@ def test_stuck_sink():
     client = claviger.Client(
         SERVER, token=claviger.token_of(SERVER, 'root', 'root')
     )
-    injection.only_worker_left(SERVER)
+    claviger.only_worker_left(SERVER)
     lost = lambda: claviger.metric(SERVER, 'claviger_audit_lost_total')
     before = lost()
     for _ in range(10):
@@ -498,7 +497,7 @@ def test_stuck_sink():
 
 
 def main():
-    injection.set_up_auth(SERVER)
+    access.set_up_auth(SERVER)
     # the audit shows the name in a failed login only if the server knows it
     root = claviger.Client(
         SERVER, token=claviger.token_of(SERVER, 'root', 'root')

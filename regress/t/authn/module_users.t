@@ -9,11 +9,11 @@ import uuid
 
 import claviger
 from claviger import Stream, path, text_of, token_of, wait_until, write
+from claviger.auth import access
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.webservice import Service
 from claviger.client import console, jsonclient
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -304,7 +304,7 @@ def test_rule_about_a_group():
         claviger.CHEAP_LOGINS + ['--modules=abac file=' + path('abac')],
         console=True,
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     set_rules(RULES, server)
 
     def read(*groups):
@@ -382,7 +382,7 @@ write(
 )
 SERVICE = Service(answer_login, certificate=None)
 SERVER = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
-injection.set_up_auth(SERVER)
+access.set_up_auth(SERVER)
 set_rules(RULES)
 ROOT = console.Client(SERVER, path=SERVER.socket_path)
 test_stored_names()

@@ -18,7 +18,6 @@ from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -63,7 +62,7 @@ def start(rules, args=(), **options):
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS + list(args), **options
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     root.put(b'ak', b'value')
     root.close()
@@ -394,7 +393,7 @@ def revocation_at_url():
     )
     keys[:] = [make_key('six')]
     TAP.ok(
-        injection.token_works(server, sign('six', sub='eve', roles=['r'])),
+        access.token_works(server, sign('six', sub='eve', roles=['r'])),
         'a token with an unknown key causes a new fetch, and is then accepted',
     )
     TAP.ok(

@@ -11,8 +11,8 @@ import time
 
 import claviger
 from claviger import error_of, token_of, wait_until
-from claviger.faults import injection
-from claviger.faults.injection import token_works
+from claviger.auth import access
+from claviger.auth.access import token_works
 
 TAP = claviger.Tap()
 
@@ -194,7 +194,7 @@ def main():
         conf.write('argon2_iterations = 1;\n')
     server.stop()
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
 
     # of "from etcd"

@@ -6,7 +6,7 @@ import subprocess
 
 import claviger
 from claviger import error_of, token_of, wait_until
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 
@@ -42,7 +42,7 @@ def main():
         ]
     ).start()
     file = os.path.join(server.data, 'claviger.rescue')
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     server.stop()
 
     TAP.equal(

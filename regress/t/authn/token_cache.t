@@ -33,13 +33,11 @@ from claviger import (
     write,
 )
 from claviger.auth import access
-from claviger.auth.access import fingerprint
+from claviger.auth.access import UNAUTHENTICATED, fingerprint
 from claviger.auth.certs import openssl
 from claviger.auth.jwts import url64 as b64
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
-from claviger.faults import injection
-from claviger.faults.injection import UNAUTHENTICATED
 
 TAP = claviger.Tap()
 os.environ['CLAVIGER_MEMORY_ENCRYPTION'] = 'false'
@@ -137,7 +135,7 @@ def start(*args, env=None):
     server.rules = os.path.join(server.dir, 'rules')
     write(server.rules, RULES % '')
     server.args += ['--hba-file=' + server.rules]
-    injection.set_up_auth(server.start())
+    access.set_up_auth(server.start())
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     root.call('Auth/RoleAdd', name='barred')
     return server, root

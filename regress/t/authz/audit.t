@@ -15,8 +15,8 @@ import claviger
 from claviger import Stream, pb
 from claviger import reload_settings as reload
 from claviger import text_of, token_of, wait_until
+from claviger.auth import access
 from claviger.client import console
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 NOT_AUDITED = (
@@ -726,7 +726,7 @@ def main():
     check_request_after_reload()
     os.mkdir(DIRECTORY)
     server = claviger.Server(claviger.CHEAP_LOGINS, console=True).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     reload(server, modules='"naughty events=%s"' % FILE)
     alice = check_events(server)
     check_required(server, alice)

@@ -10,9 +10,9 @@ import socket
 
 import claviger
 from claviger import path, wait_until
+from claviger.auth import access
 from claviger.auth.modulehost import Module
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 CHECK_AUDIT = os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit')
@@ -56,7 +56,7 @@ def start(modules, *args):
             *args,
         ]
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     return (
         server,
         claviger.token_of(server, 'root', 'root'),

@@ -11,10 +11,10 @@ import time
 
 import claviger
 from claviger import audit_events, pb, wait_until
+from claviger.auth import access
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up
 from claviger.client.rawhttp2 import RST, frame
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = claviger.path('events')
@@ -359,7 +359,7 @@ server = claviger.Server(
     console=True,
 )
 server.start()
-injection.set_up_auth(server)
+access.set_up_auth(server)
 token = claviger.token_of(server, 'root', 'root')
 client = claviger.Client(server, token=token)
 sql = console.Client(server, path=server.socket_path)

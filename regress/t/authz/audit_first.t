@@ -8,11 +8,11 @@ import signal
 
 import claviger
 from claviger import audit_events, wait_until
+from claviger.auth import access
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
 from claviger.client.rawhttp2 import RST, frame
 from claviger.client.rpc import RPCS
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 NOT_AUDITED = (
@@ -404,7 +404,7 @@ server = claviger.Server(
     ],
     console=True,
 ).start()
-injection.set_up_auth(server)
+access.set_up_auth(server)
 claviger.reload_settings(server, modules=MODULES)
 token = claviger.token_of(server, 'root', 'root')
 authenticator = claviger.auxiliary(server, 'authentica')

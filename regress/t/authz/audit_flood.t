@@ -15,9 +15,9 @@ import threading
 
 import claviger
 from claviger import wait_until
+from claviger.auth import access
 from claviger.client import console, jsonclient
 from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = claviger.path('events')
@@ -96,7 +96,7 @@ server = claviger.Server(
     ],
     console=True,
 ).start()
-injection.set_up_auth(server)
+access.set_up_auth(server)
 token = claviger.token_of(server, 'root', 'root')
 # the requests, their number, and the fewest and the most that are served while
 # the module is stopped

@@ -10,8 +10,8 @@ import re
 
 import claviger
 from claviger import authpb, protos, token_of
+from claviger.auth import access
 from claviger.client import console
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger.TMP, 'audit', 'events')
@@ -236,7 +236,7 @@ def main():
         ],
         console=True,
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     todo = cases(server)
     with open(
         os.path.join(claviger.TOP, 'src', 'include', 'common', 'logoplist.h')

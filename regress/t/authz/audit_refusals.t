@@ -8,9 +8,9 @@ import re
 import time
 
 import claviger
+from claviger.auth import access
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection, error_of_call
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = claviger.path('events')
@@ -94,7 +94,7 @@ server = claviger.Server(
     ],
     console=True,
 ).start()
-injection.set_up_auth(server)
+access.set_up_auth(server)
 tokens = {
     name: claviger.token_of(server, name, name) for name in ('root', 'alice')
 }

@@ -9,9 +9,9 @@ import time
 
 import claviger
 from claviger import wait_until
+from claviger.auth import access
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 # less than the time for which a result is held
@@ -30,7 +30,7 @@ class Audited:
         self.server.args += [
             '--modules=audit_log sync=off only=writes file=' + self.file
         ]
-        injection.set_up_auth(self.server.start())
+        access.set_up_auth(self.server.start())
         self.root = claviger.Client(
             self.server, token=claviger.token_of(self.server, 'root', 'root')
         )

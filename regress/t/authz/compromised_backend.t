@@ -13,10 +13,8 @@ import threading
 import claviger
 from claviger import error_of, token_of, wait_until
 from claviger.auth import access, certs
-from claviger.auth.access import fingerprint
+from claviger.auth.access import fingerprint, token_works
 from claviger.client import console
-from claviger.faults import injection
-from claviger.faults.injection import token_works
 from claviger.server import reporters
 
 TAP = claviger.Tap()
@@ -29,7 +27,7 @@ def start(*args, env=None):
         'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')
     }
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     claviger.Client(server, token=token_of(server, 'root', 'root')).call(
         'Auth/UserGrantRole', user='alice', role='clav_console'
     )

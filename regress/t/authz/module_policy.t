@@ -7,8 +7,8 @@ import claviger
 from claviger import Stream, error_of, pb
 from claviger import reload_settings as reload
 from claviger import text_of, token_of, wait_until
+from claviger.auth import access
 from claviger.auth.access import told
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -214,7 +214,7 @@ def check_everything():
     with open(rules, 'w') as file:
         file.write('deny read everything for user root unless address local\n')
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     reload(server, modules='"abac file=%s"' % rules)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal(
@@ -242,7 +242,7 @@ def check_many():
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS + ['--module-processes=1']
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost all all naughty\n')
     reload(server, modules='"abac file=%s"' % rules)
@@ -284,7 +284,7 @@ def check_huge_policy():
         args=claviger.CHEAP_LOGINS
         + ['--modules=abac file=%s; abac file=%s2' % (rules, rules)]
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     TAP.equal(
         text_of(
             lambda: claviger.Client(
@@ -302,7 +302,7 @@ def check_huge_request():
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS + ['--modules=naughty']
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
         root.call('Auth/RoleAdd', name=role)
@@ -328,7 +328,7 @@ def check_huge_request():
 
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     check_tokens(server)
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     server.start()

@@ -6,7 +6,7 @@ import grpc
 
 import claviger
 from claviger import error_of, pb, token_of
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 MA = 'etcdserverpb.Maintenance/'
@@ -52,7 +52,7 @@ MAY = {
 
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     root.call('Auth/UserAdd', name='job', password='job')
     job = claviger.Client(server, token=token_of(server, 'job', 'job'))

@@ -12,7 +12,7 @@ import types
 
 import claviger
 from claviger import Stream, reload, token_of, write
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 LIMIT_SECONDS = 30
@@ -115,7 +115,7 @@ def main():
     )
     server.url += ',unix://' + SOCKET
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     write(os.path.join(server.data, 'claviger_hba.conf'), RULES)
     reload(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))

@@ -13,8 +13,8 @@ import re
 import resource
 
 import claviger
+from claviger.auth import access
 from claviger.client import console
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 ROUNDS = claviger.scaled(30) if claviger.LONG else 0
@@ -123,7 +123,7 @@ server = claviger.Server(claviger.CHEAP_LOGINS, console=True)
 del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
 server.args += ['--config-file=%s/settings' % server.dir]
 configure('')
-injection.set_up_auth(server.start())
+access.set_up_auth(server.start())
 restart()
 TAP.equal(
     [

@@ -14,8 +14,8 @@ import time
 
 import claviger
 from claviger import Stream, wait_until
+from claviger.auth import access
 from claviger.client import console
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 ENDLESS = "WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT %s FROM t"
@@ -222,7 +222,7 @@ def check_revocation(server, root, restarts):
     TAP.ok(watch.ended(), 'REVOKE TOKEN terminates a watch that uses the token')
     TAP.ok(idle.ended(), 'REVOKE TOKEN terminates a stream that has no watch')
     TAP.ok(
-        not injection.token_works(server, token),
+        not access.token_works(server, token),
         'a token is rejected after REVOKE TOKEN',
     )
 

@@ -8,7 +8,7 @@ import grpc
 
 import claviger
 from claviger import error_of, pb
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 NO_SPACE = (
@@ -285,7 +285,7 @@ def test_corrupt(world):
 def test_refused_raises_none():
     """A user who may not write cannot stop those who may."""
     world = World()
-    injection.set_up_auth(world.server)
+    access.set_up_auth(world.server)
     large = lambda: world.put(b'z', QUOTA + QUOTA // 20 + 1000)
     answers = [error_of(large)]
     for name in ('alice', 'root'):

@@ -9,7 +9,7 @@ import time
 
 import claviger
 from claviger import metric, pb, wait_until
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 THROTTLED, PROPOSED = (
@@ -34,7 +34,7 @@ def start(*args):
     server = claviger.Server(
         args=list(args) + claviger.CHEAP_LOGINS, env=POINTS.env()
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     return [server] + [
         claviger.Client(server, token=claviger.token_of(server, name, name))
         for name in ('root', 'alice')

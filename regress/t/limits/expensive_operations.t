@@ -7,7 +7,7 @@ import os
 
 import claviger
 from claviger import error_of, metric, pb, wait_until
-from claviger.faults import injection
+from claviger.auth import access
 from claviger.storage import logfiles
 
 TAP = claviger.Tap()
@@ -66,7 +66,7 @@ def revision(call):
 
 def users_take_turns(server, points):
     """alice has many connections, and root has one."""
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(
         server, token=claviger.token_of(server, 'root', 'root')
     )

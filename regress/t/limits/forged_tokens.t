@@ -14,7 +14,7 @@ import re
 import signal
 
 import claviger
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 FLOOD = 20
@@ -75,7 +75,7 @@ def refusals():
     return re.findall(r'rejected a JWT: the (\w+)', open(SERVER.log).read())
 
 
-injection.set_up_auth(SERVER)
+access.set_up_auth(SERVER)
 valid = claviger.token_of(SERVER, 'alice', 'alice')
 authenticator = claviger.auxiliary(SERVER, 'authentica')
 # the flood has the lower process slots

@@ -5,6 +5,7 @@ import time
 
 import claviger
 from claviger import pb, wait_until
+from claviger.auth import access
 from claviger.client import rawgrpc
 from claviger.client.rawhttp2 import (
     END_HEADERS,
@@ -17,7 +18,6 @@ from claviger.client.rawhttp2 import (
     request_head,
     unary,
 )
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 WATCH = pb.WatchRequest(
@@ -152,7 +152,7 @@ def test_logins():
     server = claviger.Server(
         ['--auth-hash-queue=2'] + claviger.CHEAP_LOGINS
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     client = claviger.Client(server)
     login = client.channel.unary_unary(
         '/etcdserverpb.Auth/Authenticate',

@@ -11,7 +11,7 @@ import json
 import select
 
 import claviger
-from claviger.faults import injection
+from claviger.auth import access
 
 TAP = claviger.Tap()
 QUEUE = 16
@@ -122,7 +122,7 @@ def test_gone():
     take_displaced(flood)
     for connection in flood:
         connection.close()
-    injection.only_worker_left(SERVER)
+    claviger.only_worker_left(SERVER)
     POINTS.disarm(held)
     TAP.ok(
         Connection().ask('root', 'root').index(),
@@ -135,7 +135,7 @@ def test_gone():
     )
 
 
-injection.set_up_auth(SERVER)
+access.set_up_auth(SERVER)
 test_order()
 test_refusal_waits()
 test_gone()

@@ -11,8 +11,8 @@ import grpc
 
 import claviger
 from claviger import error_of, token_of
+from claviger.auth import access
 from claviger.client.rpc import RPCS
-from claviger.faults import injection
 
 TAP = claviger.Tap()
 # beyond a name, nearly a mailbox, beyond it, a packet for a module, and all
@@ -111,7 +111,7 @@ def main():
     server = claviger.Server(
         args=claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=' + audit]
     ).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     for who in (None, 'alice', 'root'):
         position = os.path.getsize(server.log)
         ncalls, unanswered = sweep(

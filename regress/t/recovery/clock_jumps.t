@@ -11,7 +11,8 @@ import grpc
 
 import claviger
 from claviger import error_of, raft_worker, wait_until
-from claviger.faults import injection
+from claviger.auth import access
+from claviger.faults import timing
 from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
@@ -110,7 +111,7 @@ def check_suspended(server, token, acknowledged):
         stop_on_error=True,
     )
     wait_until(lambda: writers.errors or len(writers.acknowledged) > 50)
-    injection.suspend(server, 3)
+    timing.suspend(server, 3)
     before = len(writers.acknowledged)
     went_on = wait_until(
         lambda: writers.errors or len(writers.acknowledged) >= before + 100, 60
@@ -155,7 +156,7 @@ def check_starting(server, clock, acknowledged):
 def main():
     server = claviger.Server(ARGS, clock=0).start()
     clock = server.clock
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     token = claviger.token_of(server, 'root', 'root')
     acknowledged = []
     check_running(server, clock, token, acknowledged)

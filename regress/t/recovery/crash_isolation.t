@@ -23,9 +23,11 @@ import grpc
 
 import claviger
 from claviger import error_of, pb, raft_worker, wait_until
+from claviger.auth import access, certs
 from claviger.client import console
 from claviger.client.rawgrpc import Call, Connection
-from claviger.faults import injection
+from claviger.faults import timing
+from claviger.workload.benchload import BenchLoad
 from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
@@ -170,7 +172,7 @@ def kill_at_random(server, token):
         victim.send_all()
     if random.random() < 0.5:
         victim.send_streams()
-    injection.random_moment(random.choice((0.0005, 0.003, 0.02)))
+    timing.random_moment(random.choice((0.0005, 0.003, 0.02)))
     os.kill(victim.pid, signal.SIGKILL)
     gone = victim.is_gone()
     victim.close()
@@ -211,7 +213,7 @@ def use_all_slots(server, name):
     never be refused."""
     token = claviger.token_of(server, 'alice', 'alice')
     TAP.ok(
-        injection.only_worker_left(server),
+        claviger.only_worker_left(server),
         '%s: all earlier backends have exited' % name,
     )
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
@@ -237,7 +239,7 @@ def use_all_slots(server, name):
         '%s: a connection beyond max_connections is refused' % name,
     )
     TAP.ok(
-        injection.only_worker_left(server),
+        claviger.only_worker_left(server),
         '%s: all backends exit when their clients disconnect' % name,
     )
 
@@ -327,7 +329,7 @@ def under_load(server, points, kills, one_kill):
     did not fire, the number of requests, and the failures of the load."""
     missed, requests, failures, died = [], 0, [], 0
     while died < kills and not failures:
-        load = injection.Load(server, LOAD)
+        load = BenchLoad(server, LOAD)
         # a point for whoever begins must not find one of these
         load.wait_served(points, *LOAD_IS_SERVED)
         while died < kills and load.runs():
@@ -364,7 +366,7 @@ def check_backends():
     # A slow disk keeps the load's requests in flight without using all CPUs.
     server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
     server.start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     token = claviger.token_of(server, 'root', 'root')
     worker = raft_worker(server)
     use_all_slots(server, 'before the crashes')
@@ -559,7 +561,7 @@ def check_stopped(server):
 def check_after(server, token, worker, before, files_before, store_before):
     # first, as whoever comes into a slot takes its pin
     TAP.ok(
-        injection.only_worker_left(server),
+        claviger.only_worker_left(server),
         'all crashed backends have been reaped',
     )
     # the store also holds the tokens of the victims' logins, until a new
@@ -624,7 +626,7 @@ def check_tls():
     names = ('tls-handshake', 'tls-handshake@2')
     points = claviger.Points([(n, a) for n in names for a in CRASHES])
     directory = points.dir
-    cert, key = injection.self_signed(directory)
+    cert, key = certs.self_signed(directory)
     server = claviger.Server(
         scheme='https',
         args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],

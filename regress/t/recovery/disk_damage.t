@@ -11,7 +11,7 @@ import subprocess
 
 import claviger
 from claviger import error_of, wait_until
-from claviger.faults import injection
+from claviger.auth import access
 from claviger.harness import privileges
 from claviger.storage import volumes
 from claviger.workload.writer import missing_of
@@ -58,7 +58,7 @@ def read_state(server, token_user='root'):
     kvs = client.range(b'\0', range_end=b'\0')
     state = (
         [(kv.key, kv.value, kv.mod_revision) for kv in kvs.kvs],
-        injection.auth_state(client),
+        access.auth_state(client),
     )
     client.close()
     return state
@@ -117,7 +117,7 @@ class Copy:
 def check_log():
     # what is cut off the log must not be in the tables already
     server = claviger.Server(args=ARGS + ['--checkpoint-interval=1h']).start()
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     client = claviger.Client(
         server, token=claviger.token_of(server, 'root', 'root')
     )

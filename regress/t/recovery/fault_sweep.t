@@ -27,10 +27,9 @@ import time
 import grpc
 
 import claviger
-from claviger import error_of, pb, raft_worker, wait_until
+from claviger import error_of, live_children, pb, raft_worker, wait_until
+from claviger.auth import access, certs
 from claviger.client.jsonclient import JsonClient
-from claviger.faults import injection
-from claviger.faults.injection import children
 from claviger.workload.writer import missing_of
 
 TAP = claviger.Tap()
@@ -135,7 +134,7 @@ class Sweep:
     def __init__(self):
         self.control = Control(claviger.TMP)
         self.server = claviger.Server(args=ARGS, env=self.control.env()).start()
-        injection.set_up_auth(self.server)
+        access.set_up_auth(self.server)
         self.acknowledged = []
         self.gone = []  # keys whose lease was revoked
         self.users = {'root', 'alice'}
@@ -379,12 +378,13 @@ class Sweep:
         )
         if worker:
             wait_until(
-                lambda: last_words() or worker not in children(self.server),
+                lambda: last_words()
+                or worker not in live_children(self.server),
                 0.03,
             )
             if must_end or last_words():
-                wait_until(lambda: worker not in children(self.server), 60)
-            if worker not in children(self.server):
+                wait_until(lambda: worker not in live_children(self.server), 60)
+            if worker not in live_children(self.server):
                 self.restarts += 1
                 claviger.wait_restart(self.server, position)
         if self.server.process.poll() is not None:
@@ -395,14 +395,14 @@ class Sweep:
         """A worker that was hit may still be on its way out."""
         end = time.monotonic() + 60 * claviger.SLOW
         while True:
-            worker = (children(self.server) or [None])[0]
+            worker = (live_children(self.server) or [None])[0]
             try:
                 return self.look(whole)
             except grpc.RpcError as error:
                 # with the worker go the tokens
                 began_again = (
                     error.code() == grpc.StatusCode.UNAUTHENTICATED
-                    and worker not in children(self.server)
+                    and worker not in live_children(self.server)
                 )
                 if time.monotonic() > end or not (
                     began_again or error.code() == grpc.StatusCode.UNAVAILABLE
@@ -530,7 +530,7 @@ class Sweep:
                 what == 'sync',
             )
             before = len(self.problems)
-            if did and what == 'sync' and worker in children(self.server):
+            if did and what == 'sync' and worker in live_children(self.server):
                 self.problems.append(
                     'a sync failed and the raft worker went on'
                 )
@@ -704,7 +704,7 @@ class Sweep:
         """An allocation of the postmaster while it reloads settings and
         certificates, takes connections, starts the lessor again, and starts
         everything over."""
-        cert, key = injection.self_signed(claviger.TMP)
+        cert, key = certs.self_signed(claviger.TMP)
         server = claviger.Server(
             scheme='https',
             args=ARGS + ['--cert-file', cert, '--key-file', key],
@@ -758,7 +758,7 @@ class Sweep:
                 wait_until(
                     lambda: has_ended() or find_lessor() not in (None, lessor)
                 )
-            worker = children(server)[:1]
+            worker = live_children(server)[:1]
             if worker and not has_ended():
                 position = os.path.getsize(server.log)
                 os.kill(worker[0], signal.SIGKILL)
@@ -818,7 +818,7 @@ class Sweep:
     def check_slots(self):
         token = claviger.token_of(self.server, 'root', 'root')
         TAP.ok(
-            injection.only_worker_left(self.server),
+            claviger.only_worker_left(self.server),
             'all backends have exited after the sweeps',
         )
         clients = [claviger.Client(self.server, token=token) for _ in range(12)]

@@ -26,10 +26,16 @@ import time
 import grpc
 
 import claviger
-from claviger import authpb, error_of, pb, raft_worker, wait_until
+from claviger import (
+    authpb,
+    error_of,
+    live_children,
+    pb,
+    raft_worker,
+    wait_until,
+)
+from claviger.auth import access
 from claviger.client.jsonclient import JsonClient
-from claviger.faults import injection
-from claviger.faults.injection import children
 from claviger.workload import leasework
 from claviger.workload.watchcheck import Follower
 from claviger.workload.writer import missing_of
@@ -170,7 +176,7 @@ class Trial:
             [(name, 'kill') for name in names] + [NO_CHECKPOINT]
         )
         self.server = claviger.Server(args=ARGS, env=self.points.env()).start()
-        injection.set_up_auth(self.server)
+        access.set_up_auth(self.server)
         self.expected = {'users': set(), 'keys': set(), 'all': []}
         self.kept = []
         self.rounds = 0
@@ -242,7 +248,9 @@ class Trial:
             and user.renewals,
             60,
         )
-        if self.server.process.poll() is not None or not children(self.server):
+        if self.server.process.poll() is not None or not live_children(
+            self.server
+        ):
             TAP.ok(
                 False,
                 '%s: the raft worker runs until it is killed' % name,
@@ -336,7 +344,7 @@ class Trial:
                 ('users or permissions differ: %r' % wrong[:3], wrong),
                 (
                     'the old token: %r' % (old_token_error,),
-                    old_token_error != injection.UNAUTHENTICATED,
+                    old_token_error != access.UNAUTHENTICATED,
                 ),
                 (
                     'alice beyond the permissions: %r' % (denied,),
@@ -384,7 +392,7 @@ class Trial:
         victim = (
             claviger.auxiliary(self.server, 'lessor')
             if 'auxiliary' in point
-            else children(self.server)[-1]
+            else live_children(self.server)[-1]
         )
         armed = self.points.arm(point, 'kill')
         # a backend may end by itself first, and take the whole server with it

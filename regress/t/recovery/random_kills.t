@@ -15,7 +15,7 @@ import time
 
 import claviger
 from claviger.client.jsonclient import JsonClient
-from claviger.faults import injection
+from claviger.faults import timing
 from claviger.workload.leasework import User, check, revoke_long, state_of
 from claviger.workload.watchcheck import Follower
 from claviger.workload.writer import missing_of
@@ -71,7 +71,7 @@ def main():
             and all(user.leases for user in users),
             60,
         )
-        injection.random_moment(0.7)
+        timing.random_moment(0.7)
         restarted = time.time()  # no earlier than this
         server.kill9()
         died = time.time()

@@ -14,7 +14,7 @@ import urllib.request
 
 import claviger
 from claviger import protos
-from claviger.faults import injection
+from claviger.faults import timing
 from claviger.server import reporters
 
 TAP = claviger.Tap()
@@ -192,7 +192,7 @@ def pause(witness):
     have been idle for the stall timeout."""
     server = start()
     old = auxiliaries(server)
-    injection.suspend(server, STALL_TIMEOUT + 1)
+    timing.suspend(server, STALL_TIMEOUT + 1)
     os.kill(old[witness], signal.SIGSTOP)
     yield 'the stopped process is replaced', wait(
         lambda: auxiliaries(server)[witness] not in (None, old[witness])

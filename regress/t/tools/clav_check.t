@@ -20,8 +20,8 @@ import zlib
 
 import claviger
 from claviger import Cluster
+from claviger.auth import access
 from claviger.client import console
-from claviger.faults import injection
 from claviger.harness import privileges
 from claviger.storage import tablefiles
 from claviger.storage.logfiles import (
@@ -96,7 +96,7 @@ def make_states():
     """Three copies: new, stopped in order with data, and killed with more data."""
     SERVER.start().stop()
     copy(DATA, DATA + '.new')
-    injection.set_up_auth(SERVER.start())
+    access.set_up_auth(SERVER.start())
     root = as_root()
     for _ in range(11):
         root.put(b'large', b'v' * 200000)

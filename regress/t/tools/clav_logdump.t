@@ -7,7 +7,7 @@ import signal
 
 import claviger
 from claviger import Cluster
-from claviger.faults import injection
+from claviger.auth import access
 from claviger.storage.logfiles import (
     ARGS,
     add_segment,
@@ -30,7 +30,7 @@ def dump(*args, **more):
 
 def fill(server):
     """Returns alice's token."""
-    injection.set_up_auth(server)
+    access.set_up_auth(server)
     root = claviger.Client(
         server, token=claviger.token_of(server, 'root', 'root')
     )

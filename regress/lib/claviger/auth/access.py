@@ -20,6 +20,8 @@ BAD_LOGIN = 'authentication failed, invalid user ID or password'
 DENIED = 'permission denied'
 NO_USER = 'user name is empty'
 NO_LEADER = 'no leader'
+# what error_of() returns for a token that is not valid
+UNAUTHENTICATED = (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: ' + BAD_TOKEN)
 # For the first call on a new channel: gRPC connects again if its first attempt
 # fails.
 PATIENT = dict(wait_for_ready=True, timeout=60 * claviger.SLOW)
@@ -237,3 +239,51 @@ def made_up_token(index):
         for byte in hashlib.sha256(secret.encode()).digest()[:3]
     )
     return '%s%s.i%d' % (secret, checksum, index)
+
+
+def set_up_auth(server):
+    """root, and alice who may write [a, b) and nothing else."""
+    client = claviger.Client(server)
+    for name in ('root', 'alice'):
+        client.call('Auth/UserAdd', name=name, password=name)
+    for name in ('root', 'r'):
+        client.call('Auth/RoleAdd', name=name)
+    client.call(
+        'Auth/RoleGrantPermission',
+        name='r',
+        perm=claviger.authpb.Permission(permType=2, key=b'a', range_end=b'b'),
+    )
+    client.call('Auth/UserGrantRole', user='root', role='root')
+    client.call('Auth/UserGrantRole', user='alice', role='r')
+    client.call('Auth/AuthEnable')
+    client.close()
+
+
+def token_works(server, token, key=b'a'):
+    """Does the token permit a connection of its own to read the key?"""
+    client = claviger.Client(server, token=token)
+    try:
+        return claviger.error_of(lambda: client.range(key)) is None
+    finally:
+        client.close()
+
+
+def auth_state(client):
+    """All that can be seen of users, roles and permissions."""
+    users = client.call('Auth/UserList').users
+    roles = client.call('Auth/RoleList').roles
+    status = client.call('Auth/AuthStatus')
+    return {
+        'users': {
+            u: list(client.call('Auth/UserGet', name=u).roles) for u in users
+        },
+        'roles': {
+            r: [
+                p.SerializeToString()
+                for p in client.call('Auth/RoleGet', role=r).perm
+            ]
+            for r in roles
+        },
+        'revision': status.authRevision,
+        'enabled': status.enabled,
+    }

@@ -260,3 +260,36 @@ def make_certificates(directory, *clients):
         name, *options = client.split('|')
         authority.issue(name, **dict(zip(options[::2], options[1::2])))
     return authority.ca
+
+
+def self_signed(directory):
+    """(certificate, key) for 127.0.0.1."""
+    cert, key = os.path.join(directory, 'own.crt'), os.path.join(
+        directory, 'own.key'
+    )
+    subprocess.run(
+        [
+            'openssl',
+            'req',
+            '-x509',
+            '-newkey',
+            'ec',
+            '-pkeyopt',
+            'ec_paramgen_curve:P-256',
+            '-nodes',
+            '-keyout',
+            key,
+            '-out',
+            cert,
+            '-days',
+            '2',
+            '-subj',
+            '/CN=localhost',
+            '-addext',
+            'subjectAltName=IP:127.0.0.1',
+        ],
+        check=True,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
+    return cert, key

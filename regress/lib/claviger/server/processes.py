@@ -72,6 +72,15 @@ def children(server):
     return [p.pid for p in processes(server) if p.comm not in AUXILIARIES]
 
 
+def live_children(server):
+    """Like children(), but without those that have exited."""
+    return [
+        p.pid
+        for p in processes(server)
+        if p.lives and p.comm not in AUXILIARIES
+    ]
+
+
 def auxiliary(server, name):
     """Process id of the auxiliary process of this name, or None."""
     return next(
@@ -233,3 +242,9 @@ def are_gone(server, pids, seconds=30):
     return wait_until(
         lambda: not set(pids) & {p.pid for p in processes(server)}, seconds
     )
+
+
+def only_worker_left(server):
+    """Wait until the postmaster has reaped every backend, so that their slots
+    are free."""
+    return wait_until(lambda: len(children(server)) == 1, 60)
