@@ -488,10 +488,13 @@ def test_deferral():
         'host ann,app all %s' % (service('a'), keys.url, path('ca.pem'), JWT)
     )
     SEEN.clear()
-    call = claviger.Client(SERVER).channel.unary_unary('/etcdserverpb.KV/Range')
+    call = claviger.Client(SERVER).stub('KV/Range')
     tokens = [sign('ann', 'r', iss=issuer) for issuer in ('slow', 'people')]
     deferred, other = [
-        call.future(b'\n\1a', metadata=[('token', token)]) for token in tokens
+        call.future(
+            claviger.pb.RangeRequest(key=b'a'), metadata=[('token', token)]
+        )
+        for token in tokens
     ]
     TAP.equal(
         [other.exception(), deferred.done()],

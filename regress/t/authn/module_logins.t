@@ -297,10 +297,8 @@ def test_hang_up():
     sql.recv(100)
     sql.sendall(b'p' + struct.pack('!I', 10) + b'guess\0')
     client = claviger.Client(SERVER)
-    call = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
-        claviger.pb.AuthenticateRequest(
-            name='grpc', password='guess'
-        ).SerializeToString()
+    call = client.stub('Auth/Authenticate').future(
+        claviger.pb.AuthenticateRequest(name='grpc', password='guess')
     )
     assert wait_until(lambda: len(DIRECTORY.asked) == 4, 60)
     waiting = Login('waiting', 'guess')
@@ -347,17 +345,13 @@ def test_hang_up_early():
     login = Login('early', 'guess')
     client = claviger.Client(SERVER)
     grpc.channel_ready_future(client.channel).result(60)
-    authenticate = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate')
-    request = claviger.pb.AuthenticateRequest(
-        name='early', password='guess'
-    ).SerializeToString()
+    authenticate = client.stub('Auth/Authenticate')
+    request = claviger.pb.AuthenticateRequest(name='early', password='guess')
     calls = [authenticate.future(request) for _ in range(5)]
     # the answer shows that the backend has read the calls before it
     claviger.error_of(
         lambda: authenticate(
-            claviger.pb.AuthenticateRequest(
-                name='early', password='x' * 40000
-            ).SerializeToString()
+            claviger.pb.AuthenticateRequest(name='early', password='x' * 40000)
         )
     )
     for call in calls:
@@ -408,9 +402,9 @@ def test_backlog():
     with open(os.open(pipe, os.O_RDWR)):
         client.range(b'a')
     # one event each, unlike a put
-    grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')
+    grant = client.stub('Lease/LeaseGrant')
     begin = lambda i: grant.future(
-        claviger.pb.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(),
+        claviger.pb.LeaseGrantRequest(ID=i + 1, TTL=3600),
         metadata=[('token', token)],
     )
     applied = lambda: int(
@@ -425,7 +419,7 @@ def test_backlog():
             call.cancel()
     TAP.like(
         grant.future(
-            claviger.pb.LeaseGrantRequest(TTL=3600).SerializeToString(),
+            claviger.pb.LeaseGrantRequest(TTL=3600),
             0.3,
             [('token', token)],
         )

@@ -852,12 +852,8 @@ def check_closed_connection():
             client.range(b'a')
             pids += claviger.backends(server) - others
             if logs_in:
-                login = client.channel.unary_unary(
-                    '/etcdserverpb.Auth/Authenticate'
-                ).future(
-                    pb.AuthenticateRequest(
-                        name='alice', password='alice'
-                    ).SerializeToString()
+                login = client.stub('Auth/Authenticate').future(
+                    pb.AuthenticateRequest(name='alice', password='alice')
                 )
                 # the backend has the login when it has responded to a later
                 # request
@@ -887,10 +883,12 @@ def check_backlog():
             client.with_token(tokens[i % 2]).call('KV/Txn', ranges)
 
     def give_up():
-        call = client.channel.unary_unary('/' + 'etcdserverpb.KV/' + 'Range')
+        call = client.stub('KV/Range')
         for _ in range(60):
             futures = [
-                call.future(b'\n\1a', metadata=[('token', 'x' * 7000)])
+                call.future(
+                    pb.RangeRequest(key=b'a'), metadata=[('token', 'x' * 7000)]
+                )
                 for _ in range(10)
             ]
             client.range(b'a')

@@ -21,14 +21,6 @@ BAD_LOGIN = (
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
-def get(client, key=b'k', metadata=()):
-    return client.range(key, metadata=metadata)
-
-
-def put(client, key=b'k', value=b'v'):
-    return client.put(key, value)
-
-
 def with_token(server, token):
     return claviger.Client(server, token=token)
 
@@ -74,7 +66,9 @@ def check_form(server):
     )
     alice = with_token(server, token)
     TAP.equal(
-        error_of(lambda: [get(with_token(server, token)) for _ in range(5)]),
+        error_of(
+            lambda: [with_token(server, token).range(b'k') for _ in range(5)]
+        ),
         None,
         'a token is valid on every connection',
     )
@@ -85,7 +79,7 @@ def check_form(server):
         ('token with Bearer', [('token', 'Bearer ' + token)]),
     ):
         TAP.equal(
-            error_of(lambda: get(nobody, metadata=metadata)),
+            error_of(lambda: nobody.range(b'k', metadata=metadata)),
             None,
             'a token is accepted in the metadata field ' + name,
         )
@@ -106,7 +100,7 @@ def check_form(server):
         ('bearer', 'bearer ' + token),
     ):
         TAP.equal(
-            error_of(lambda: get(nobody, metadata=[('token', bad)])),
+            error_of(lambda: nobody.range(b'k', metadata=[('token', bad)])),
             BAD_TOKEN,
             'a malformed or forged token is rejected: ' + name,
         )
@@ -150,25 +144,31 @@ def check_invalidation(server):
     root.call('Auth/UserAdd', name='carol', password='carol')
     root.call('Auth/RoleAdd', name='other')
     TAP.equal(
-        (error_of(lambda: get(alice)), error_of(lambda: get(root))),
+        (
+            error_of(lambda: alice.range(b'k')),
+            error_of(lambda: root.range(b'k')),
+        ),
         (None, None),
         'adding a user or a role invalidates no token',
     )
     root.call('Auth/UserRevokeRole', name='alice', role='r')
     TAP.equal(
-        error_of(lambda: get(alice)),
+        error_of(lambda: alice.range(b'k')),
         DENIED,
         'a revoked role takes effect on the next request',
     )
     root.call('Auth/UserGrantRole', user='alice', role='r')
     TAP.equal(
-        error_of(lambda: get(alice)),
+        error_of(lambda: alice.range(b'k')),
         None,
         'a granted role takes effect for an existing token',
     )
     root.call('Auth/RoleRevokePermission', role='r', key=b'k')
     TAP.equal(
-        (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
+        (
+            error_of(lambda: alice.range(b'k')),
+            error_of(lambda: bob.put(b'k', b'v')),
+        ),
         (DENIED, DENIED),
         'a revoked permission takes effect on the next request',
     )
@@ -178,13 +178,19 @@ def check_invalidation(server):
         perm=authpb.Permission(permType=0, key=b'k'),
     )
     TAP.equal(
-        (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
+        (
+            error_of(lambda: alice.range(b'k')),
+            error_of(lambda: bob.put(b'k', b'v')),
+        ),
         (None, DENIED),
         'a READ permission allows reads but not writes',
     )
     root.call('Auth/UserChangePassword', name='alice', password='new')
     TAP.equal(
-        (error_of(lambda: get(alice)), error_of(lambda: get(bob))),
+        (
+            error_of(lambda: alice.range(b'k')),
+            error_of(lambda: bob.range(b'k')),
+        ),
         (BAD_TOKEN, None),
         "a changed password invalidates the user's tokens and nobody else's",
     )
@@ -196,21 +202,21 @@ def check_invalidation(server):
     alice = with_token(server, token_of(server, 'alice', 'new'))
     root.call('Auth/UserDelete', name='alice')
     TAP.equal(
-        error_of(lambda: get(alice)),
+        error_of(lambda: alice.range(b'k')),
         BAD_TOKEN,
         "a deleted user's token is invalid",
     )
     root.call('Auth/UserAdd', name='alice', password='new')
     root.call('Auth/UserGrantRole', user='alice', role='r')
     TAP.equal(
-        error_of(lambda: get(alice)),
+        error_of(lambda: alice.range(b'k')),
         BAD_TOKEN,
         "a deleted user's token stays invalid when the user is created again",
     )
     root.call('Auth/AuthDisable')
     root.call('Auth/AuthEnable')
     TAP.equal(
-        error_of(lambda: get(bob)),
+        error_of(lambda: bob.range(b'k')),
         BAD_TOKEN,
         'switching auth off invalidates all tokens',
     )
@@ -229,7 +235,7 @@ def check_lifetime():
         for _ in range(5):
             time.sleep(0.8)
             begun = time.monotonic()
-            outcomes.append(error_of(lambda: get(used)))
+            outcomes.append(error_of(lambda: used.range(b'k')))
             longest, last = max(longest, time.monotonic() - last), begun
         # was it in use, or did the machine let it lie for too long?
         if longest < 1.9:
@@ -240,14 +246,16 @@ def check_lifetime():
         'a token that is in use stays valid beyond auth_token_ttl',
     )
     TAP.equal(
-        error_of(lambda: get(idle)),
+        error_of(lambda: idle.range(b'k')),
         BAD_TOKEN,
         'an idle token expires after auth_token_ttl',
     )
     # each attempt that succeeds renews the token, so the step is longer than
     # its lifetime
     TAP.equal(
-        claviger.wait_until(lambda: error_of(lambda: get(used)), step=2.5),
+        claviger.wait_until(
+            lambda: error_of(lambda: used.range(b'k')), step=2.5
+        ),
         BAD_TOKEN,
         'a token that was in use expires once it becomes idle',
     )
@@ -286,7 +294,7 @@ def check_login_queue():
         for thread in threads:
             thread.start()
         was_full = claviger.wait_until(lambda: refused in outcomes)
-        reads = [error_of(lambda: get(reader)) for _ in range(50)]
+        reads = [error_of(lambda: reader.range(b'k')) for _ in range(50)]
         points.disarm(held)
         for thread in threads:
             thread.join()
@@ -338,7 +346,7 @@ def check_secrets(server):
     root.call('Auth/UserAdd', name='dave', password='Sesame1')
     tokens = [root.token, token_of(server, 'dave', 'Sesame1')]
     error_of(lambda: token_of(server, 'dave', 'Sesame2'))
-    error_of(lambda: get(with_token(server, tokens[1] + '1')))
+    error_of(lambda: with_token(server, tokens[1] + '1').range(b'k'))
     root.call('Auth/UserChangePassword', name='dave', password='Sesame3')
     tokens.append(token_of(server, 'dave', 'Sesame3'))
     found = []

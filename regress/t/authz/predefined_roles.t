@@ -9,21 +9,16 @@ from claviger import error_of, pb, token_of
 from claviger.auth import access
 
 TAP = claviger.Tap()
-MA = 'etcdserverpb.Maintenance/'
 DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
 ROLES = ['clav_snapshot', 'clav_compact', 'clav_status', 'clav_console']
 
 
 def snapshot(client):
-    stub = client.channel.unary_stream(
-        '/' + MA + 'Snapshot',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=pb.SnapshotResponse.FromString,
-    )
+    stub = client.stub('Maintenance/Snapshot')
     return b''.join(
         part.blob
         for part in stub(
-            pb.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]
+            pb.SnapshotRequest(), timeout=60, metadata=client.metadata()
         )
     )
 

@@ -16,7 +16,7 @@ import grpc
 import claviger
 from claviger import authpb, pb, protos
 from claviger.client import console, jsonclient
-from claviger.client.rpc import rpc_of
+from claviger.client.rpc import RPCS
 
 TAP = claviger.Tap()
 
@@ -137,12 +137,8 @@ def range_stream(**fields):
 
 
 def health_watch(client, env):
-    stub = client.channel.unary_stream(
-        '/grpc.health.v1.Health/Watch',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=H.HealthCheckResponse.FromString,
-    )
-    metadata = [('token', client.token)] if client.token is not None else []
+    stub = client.stub('grpc.health.v1.Health/Watch')
+    metadata = client.metadata()
     for service, want in (
         ('', H.HealthCheckResponse.SERVING),
         ('x', H.HealthCheckResponse.SERVICE_UNKNOWN),
@@ -708,11 +704,7 @@ def main():
                 '%s gets the expected result in permissive mode for the client "%s"'
                 % (row[0], column),
             )
-        every = (
-            jsonclient.routes()
-            if '--json' in sys.argv
-            else [rpc[1] for rpc in jsonclient.rpcs()]
-        )
+        every = jsonclient.routes() if '--json' in sys.argv else RPCS
         TAP.equal(
             set(every) - set(who.paths),
             set(),

@@ -118,11 +118,7 @@ def wait_out_of_service(cluster, member):
 def begin_read(client, cluster):
     """Send a serializable read.  Returns a function that waits for its value,
     which is None after an error."""
-    stub = client.channel.unary_unary(
-        '/etcdserverpb.KV/Range',
-        pb.RangeRequest.SerializeToString,
-        pb.RangeResponse.FromString,
-    )
+    stub = client.stub('KV/Range')
     call = stub.future(
         pb.RangeRequest(key=b'k', serializable=True),
         120 * claviger.SLOW,

@@ -92,9 +92,7 @@ def leader_is_required(cluster):
     election."""
 
     def read_until_elected(member):
-        read = claviger.Client(member).channel.unary_unary(
-            '/etcdserverpb.KV/Range', type(request).SerializeToString
-        )
+        read = claviger.Client(member).stub('KV/Range')
         errors = []
         while not is_elected.is_set():
             errors.append(

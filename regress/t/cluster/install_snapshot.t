@@ -46,14 +46,12 @@ def fall_behind():
 
 
 def test_running_member():
-    watch = claviger.Client(late).channel.stream_stream(
-        '/etcdserverpb.Watch/Watch'
-    )(
+    watch = claviger.Client(late).stub('Watch/Watch')(
         iter(
             [
                 pb.WatchRequest(
                     create_request=pb.WatchCreateRequest(key=b'quiet')
-                ).SerializeToString()
+                )
             ]
         )
     )

@@ -17,10 +17,6 @@ OUTAGE = 4
 LOG, APPLY = 'logthread-before-append', 'apply-before-batch'
 
 
-def grant(member, seconds):
-    return member.call('Lease/LeaseGrant', TTL=seconds).ID
-
-
 def keep_alive(member, lease):
     return next(member.keep_alive([lease]))
 
@@ -46,7 +42,7 @@ def wait_past(moment):
 def test_without_disks(cluster):
     follower, down = cluster.followers()
     ttls = [LONG + number % 3 for number in range(20)]
-    leases = [grant(follower, ttl) for ttl in ttls]
+    leases = [follower.grant_lease(ttl) for ttl in ttls]
     down.pause()
     with holding(LOG, cluster):
         TAP.equal(
@@ -61,10 +57,10 @@ def test_deferred_renewal(cluster):
     """The first keepalive after a transfer needs the log, which no majority can
     write for longer than the TTL."""
     began = time.monotonic()
-    recorded = grant(cluster[0], 4)
+    recorded = cluster[0].grant_lease(4)
     wait_past(time.monotonic() + 1)
     leader = cluster.move_leader(cluster.followers()[0])
-    other = grant(leader, LONG)
+    other = leader.grant_lease(LONG)
     with holding(LOG, cluster.followers()):
         sent = time.monotonic()
         renewal = POOL.submit(error_of, lambda: keep_alive(leader, recorded))
@@ -85,7 +81,7 @@ def test_deferred_renewal(cluster):
 
 def test_grace(cluster):
     """Clients need time to return after the whole cluster was down."""
-    lease = grant(cluster[0], 50)
+    lease = cluster[0].grant_lease(50)
     wait_past(time.monotonic() + 5)
     cluster.move_leader(cluster.followers()[0]).put('recorded', '')
     cluster.kill9()
@@ -102,7 +98,7 @@ def test_renewal_before_expiry(cluster):
     waits for the read index."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     began = time.monotonic()
-    lease = grant(leader, 3)
+    lease = leader.grant_lease(3)
     wait_past(began + 1)
     with holding(APPLY, [leader]):
         follower.put('unapplied', '')
@@ -132,7 +128,7 @@ def check_outage(cluster, what, outage):
     """Apart from the interval between two rounds and the rounding, the outage
     takes no time from a lease."""
     began = time.monotonic()
-    lease = grant(cluster[0], LONG)
+    lease = cluster[0].grant_lease(LONG)
     with outage:
         wait_past(time.monotonic() + OUTAGE)
     left = time_to_live(cluster.leader(), lease)
@@ -193,7 +189,7 @@ def test_time_is_kept(cluster, idle, renewed):
         ),
         'a keepalive removes the recorded time before it is acknowledged, and every member knows the new time',
     )
-    short = grant(cluster[0], 50)
+    short = cluster[0].grant_lease(50)
     cluster.wait(
         lambda: time_to_live(cluster[0], short) < 50 - 3, 'the leases to age'
     )
@@ -257,7 +253,7 @@ def test_death_of_leader(cluster):
             'the winners',
         )
         old = cluster.leader()
-        short = grant(old, 2)
+        short = old.grant_lease(2)
         old.kill9()
         new = cluster.leader()
         TAP.ok(
@@ -342,7 +338,7 @@ def start(size):
 def main():
     cluster = start(3)
     check_outage(cluster, 'there is no quorum', pausing(cluster.followers()))
-    idle, renewed = grant(cluster[0], LONG), grant(cluster[1], LONG)
+    idle, renewed = cluster[0].grant_lease(LONG), cluster[1].grant_lease(LONG)
     test_without_disks(cluster)
     test_renewal_before_expiry(cluster)
     test_deferred_renewal(cluster)

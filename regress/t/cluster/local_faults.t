@@ -149,13 +149,11 @@ class Revocation:
 
     def send(self, member, method, key, **fields):
         client = self.clients[member]
-        stub = client.channel.unary_unary('/etcdserverpb.KV/' + method)
+        stub = client.stub('KV/' + method)
         return stub.future(
-            getattr(pb, method + 'Request')(
-                key=key, **fields
-            ).SerializeToString(),
+            getattr(pb, method + 'Request')(key=key, **fields),
             600 * claviger.SLOW,
-            [('token', client.token)],
+            client.metadata(),
         )
 
     def watch(self, member, **fields):
@@ -228,11 +226,7 @@ class Revocation:
             what
             for what, future, may_be_old in self.attempts
             if not future.exception()
-            and not (
-                may_be_old
-                and pb.RangeResponse.FromString(future.result()).kvs[0].value
-                == b'old'
-            )
+            and not (may_be_old and future.result().kvs[0].value == b'old')
         ]
         for member, stream, is_late in self.watches:
 

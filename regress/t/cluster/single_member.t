@@ -13,7 +13,6 @@ import claviger
 from claviger import pb
 
 TAP = claviger.Tap()
-CL, MA = 'etcdserverpb.Cluster/', 'etcdserverpb.Maintenance/'
 S = grpc.StatusCode
 NOT_ENOUGH = (
     S.UNKNOWN,
@@ -100,17 +99,20 @@ class Side:
 def requests(side):
     """What is sent to both; each answer must be the same."""
     me, peer = side.own_id, side.peer
-    add = lambda **f: (CL + 'MemberAdd', pb.MemberAddRequest(**f))
-    remove = lambda i: (CL + 'MemberRemove', pb.MemberRemoveRequest(ID=i))
+    add = lambda **f: ('Cluster/MemberAdd', pb.MemberAddRequest(**f))
+    remove = lambda i: ('Cluster/MemberRemove', pb.MemberRemoveRequest(ID=i))
     update = lambda i, *u: (
-        CL + 'MemberUpdate',
+        'Cluster/MemberUpdate',
         pb.MemberUpdateRequest(ID=i, peerURLs=u),
     )
-    promote = lambda i: (CL + 'MemberPromote', pb.MemberPromoteRequest(ID=i))
-    move = lambda i: (MA + 'MoveLeader', pb.MoveLeaderRequest(targetID=i))
-    yield 'MemberList', (CL + 'MemberList', pb.MemberListRequest())
+    promote = lambda i: ('Cluster/MemberPromote', pb.MemberPromoteRequest(ID=i))
+    move = lambda i: (
+        'Maintenance/MoveLeader',
+        pb.MoveLeaderRequest(targetID=i),
+    )
+    yield 'MemberList', ('Cluster/MemberList', pb.MemberListRequest())
     yield 'linearizable MemberList', (
-        CL + 'MemberList',
+        'Cluster/MemberList',
         pb.MemberListRequest(linearizable=True),
     )
     yield 'MemberAdd without URLs', add()
@@ -149,7 +151,7 @@ def test_same(ours, etcd):
         )
     TAP.equal(
         ours.outcome(
-            CL + 'MemberRemove', pb.MemberRemoveRequest(ID=ours.own_id)
+            'Cluster/MemberRemove', pb.MemberRemoveRequest(ID=ours.own_id)
         ),
         NOT_ENOUGH,
         'the only member cannot be removed',
@@ -160,7 +162,7 @@ def test_own(ours):
     """etcd stores any text as a URL.  cluster/membership.t has the changes with
     more members."""
     update = lambda url: ours.outcome(
-        CL + 'MemberUpdate',
+        'Cluster/MemberUpdate',
         pb.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
     )
     for url in ('bad', OTHER + ',' + ours.peer):
@@ -188,7 +190,7 @@ def test_own(ours):
 def test_downgrade(ours):
     D = pb.DowngradeRequest
     ask = lambda action, version='': ours.outcome(
-        MA + 'Downgrade', D(action=action, version=version)
+        'Maintenance/Downgrade', D(action=action, version=version)
     )
     form = (
         S.INVALID_ARGUMENT,

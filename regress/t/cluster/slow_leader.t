@@ -217,8 +217,8 @@ def follower_hangs(cluster):
     )
 
     hold(slow, LOG)
-    stub = claviger.Client(leader).channel.unary_unary('/etcdserverpb.KV/Put')
-    request = pb.PutRequest(key=b'k').SerializeToString()
+    stub = claviger.Client(leader).stub('KV/Put')
+    request = pb.PutRequest(key=b'k')
     for _ in range(55):
         for call in [
             stub.future(request, metadata=[('token', cluster.token)])

@@ -18,14 +18,12 @@ def large_put_during_stall(member):
     allowance of its own connection."""
     member.put('small', 'before')
     with contextlib.closing(member.new_client()) as client:
-        put = client.channel.unary_unary('/etcdserverpb.KV/Put')
-        put(pb.PutRequest(key=b'large').SerializeToString(), 60)
+        put = client.stub('KV/Put')
+        put(pb.PutRequest(key=b'large'), 60)
         member.process.send_signal(signal.SIGSTOP)
         try:
             yield put.future(
-                pb.PutRequest(
-                    key=b'large', value=bytes(1 << 20)
-                ).SerializeToString(),
+                pb.PutRequest(key=b'large', value=bytes(1 << 20)),
                 120,
             )
         finally:

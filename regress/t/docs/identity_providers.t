@@ -105,15 +105,9 @@ class Client:
         self.watch = claviger.Stream(self.session)
         assert not self.watch.create(key=self.key).canceled
         self.keepalives = queue.Queue()
-        self.renewals = self.session.channel.stream_stream(
-            '/etcdserverpb.Lease/LeaseKeepAlive',
-            pb.LeaseKeepAliveRequest.SerializeToString,
-            pb.LeaseKeepAliveResponse.FromString,
-        )(
+        self.renewals = self.session.stub('Lease/LeaseKeepAlive')(
             iter(self.keepalives.get, None),
-            metadata=(
-                [('token', self.session.token)] if self.session.token else []
-            ),
+            metadata=self.session.metadata(),
         )
 
     def work(self):

@@ -12,7 +12,6 @@ from claviger import pb, wait_until
 from claviger.storage import volumes
 
 TAP = claviger.Tap()
-MA = 'etcdserverpb.Maintenance/'
 MB = 1024 * 1024
 # where one may have to wait for it, and for how long
 POINT, HOLD, FOR_EVER = 'persist-vacuum-step', 'hold', 'sleep:600000'
@@ -138,11 +137,7 @@ def main():
     armed = points.arm(POINT, FOR_EVER)
     asked = (
         claviger.Client(server)
-        .channel.unary_unary(
-            '/' + MA + 'Defragment',
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=pb.DefragmentResponse.FromString,
-        )
+        .stub('Maintenance/Defragment')
         .future(pb.DefragmentRequest())
     )
     TAP.ok(

@@ -10,7 +10,6 @@ import claviger
 from claviger import error_of, pb
 
 TAP = claviger.Tap()
-MA = 'etcdserverpb.Maintenance/'
 COMPACTED = (
     grpc.StatusCode.OUT_OF_RANGE,
     'etcdserver: mvcc: required revision has been compacted',
@@ -206,11 +205,7 @@ def test_others_go_on(world):
     """Puts of the same connection, while hashes run one after the other; each
     must be seen by the next get, though the hashes hold old versions."""
     fill(world)
-    hash_kv = world.client.channel.unary_unary(
-        '/' + MA + 'HashKV',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=pb.HashKVResponse.FromString,
-    )
+    hash_kv = world.client.stub('Maintenance/HashKV')
     revisions = [world.put(b'x') for _ in range(20)]
     good = seen = True
     # a test that does not get to run may miss all of them, but not each time

@@ -14,34 +14,27 @@ from claviger import authpb, error_of, pb, wait_until
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
-KV, LE, AU, MA = (
-    'etcdserverpb.%s/' % name for name in ('KV', 'Lease', 'Auth', 'Maintenance')
-)
 NOT_FOUND = (S.NOT_FOUND, 'etcdserver: requested lease not found')
 
 
 def grant(client, ttl, lease=0):
-    return client.call(LE + 'LeaseGrant', TTL=ttl, ID=lease)
+    return client.call('Lease/LeaseGrant', TTL=ttl, ID=lease)
 
 
 def time_to_live(client, lease, keys=False):
-    return client.call(LE + 'LeaseTimeToLive', ID=lease, keys=keys)
+    return client.call('Lease/LeaseTimeToLive', ID=lease, keys=keys)
 
 
 def leases(client):
-    return [s.ID for s in client.call(LE + 'LeaseLeases').leases]
+    return [s.ID for s in client.call('Lease/LeaseLeases').leases]
 
 
 def keep_alive(client, lease):
-    return client.stream(LE + 'LeaseKeepAlive', ID=lease)[0].TTL
+    return client.stream('Lease/LeaseKeepAlive', ID=lease)[0].TTL
 
 
 def put(client, key, lease=0, **more):
-    return client.call(KV + 'Put', key=key, value=b'v', lease=lease, **more)
-
-
-def get(client, key, end=b''):
-    return client.call(KV + 'Range', key=key, range_end=end)
+    return client.put(key, b'v', lease=lease, **more)
 
 
 def grant_with_keys(client, ttl, *keys):
@@ -59,7 +52,7 @@ def grant_with_keys(client, ttl, *keys):
             return (
                 lease,
                 began,
-                client.call(KV + 'Txn', success=puts).header.revision,
+                client.call('KV/Txn', success=puts).header.revision,
             )
         except grpc.RpcError as error:
             if error.code() != S.NOT_FOUND or time.monotonic() - began < ttl:
@@ -71,12 +64,8 @@ class KeepAlives:
 
     def __init__(self, client):
         self.asks = queue.Queue()
-        metadata = [('token', client.token)] if client.token else []
-        stub = client.channel.stream_stream(
-            '/' + LE + 'LeaseKeepAlive',
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=pb.LeaseKeepAliveResponse.FromString,
-        )
+        metadata = client.metadata()
+        stub = client.stub('Lease/LeaseKeepAlive')
         self.answers = stub(
             iter(self.asks.get, None),
             metadata=metadata,
@@ -193,16 +182,18 @@ def test_keys(c):
     op = lambda key, lease: pb.RequestOp(
         request_put=pb.PutRequest(key=key, value=b'v', lease=lease)
     )
-    c.call(KV + 'Txn', success=[op(b't1', a), op(b't2', a), op(b't3', b)])
+    c.call('KV/Txn', success=[op(b't1', a), op(b't2', a), op(b't3', b)])
     TAP.equal(
         sorted(time_to_live(c, a, True).keys),
         [b't1', b't2'],
         'the puts of a transaction attach their keys to leases',
     )
-    TAP.equal(get(c, b't1').kvs[0].lease, a, 'Range returns the lease of a key')
-    before = get(c, b'k', b'z')
+    TAP.equal(
+        c.range(b't1').kvs[0].lease, a, 'Range returns the lease of a key'
+    )
+    before = c.range(b'k', range_end=b'z')
     answer = c.revoke_lease(a)
-    after = get(c, b'k', b'z')
+    after = c.range(b'k', range_end=b'z')
     TAP.equal(
         answer.header.revision,
         before.header.revision + 1,
@@ -236,8 +227,10 @@ def outlive_later_lease(c, stream):
         pauses.append(time.monotonic() - previous)
         return ttls[-1]
 
-    assert wait_until(lambda: renew() == 0 or get(c, b'g').count == 0, step=0.2)
-    result = set(ttls), get(c, b'f').count, stream.ask(777).TTL, renew()
+    assert wait_until(
+        lambda: renew() == 0 or c.range(b'g').count == 0, step=0.2
+    )
+    result = set(ttls), c.range(b'f').count, stream.ask(777).TTL, renew()
     return result if max(pauses) < 4 else None
 
 
@@ -248,7 +241,7 @@ def test_expiry(c):
         c, 4, *(b'e%d' % n for n in range(5))
     )
     TAP.ok(
-        wait_until(lambda: get(c, b'e', b'f').count < 6, 20),
+        wait_until(lambda: c.range(b'e', range_end=b'f').count < 6, 20),
         'the keys of a lease are deleted when it expires',
     )
     took = time.monotonic() - start
@@ -256,7 +249,7 @@ def test_expiry(c):
         took >= 4,
         'a lease does not expire before its TTL has passed (%.2f s)' % took,
     )
-    after = get(c, b'e', b'f')
+    after = c.range(b'e', range_end=b'f')
     TAP.equal(
         (after.header.revision, [kv.key for kv in after.kvs]),
         (before + 1, [b'e5']),
@@ -290,7 +283,7 @@ def test_expiry(c):
     )
     stream.close()
     TAP.ok(
-        wait_until(lambda: get(c, b'f').count == 0, 20),
+        wait_until(lambda: c.range(b'f').count == 0, 20),
         'a lease expires once its keepalives stop',
     )
     c.revoke_lease(stays)
@@ -360,13 +353,13 @@ def test_restart(server, c):
         'a lease keeps its granted TTL and its key after a crash',
     )
     TAP.ok(
-        wait_until(lambda: get(c, b's').count == 0, 30),
+        wait_until(lambda: c.range(b's').count == 0, 30),
         'a short lease expires after the restarts',
     )
 
     # checkpoints are taken each second by this server
     assert wait_until(lambda: time_to_live(c, lease).TTL <= 595)
-    index = lambda: c.call(MA + 'Status').raftIndex
+    index = lambda: c.call('Maintenance/Status').raftIndex
     begin = index()
     TAP.ok(
         wait_until(lambda: index() >= begin + 2, 20),
@@ -386,7 +379,7 @@ def test_restart(server, c):
     server.start()
     c = claviger.Client(server)
     TAP.equal(
-        (leases(c), get(c, b'r').count), ([], 0), 'a revoke survives a crash'
+        (leases(c), c.range(b'r').count), ([], 0), 'a revoke survives a crash'
     )
     return c
 
@@ -397,7 +390,7 @@ def test_lessor_dies(server, c):
     grant_with_keys(c, 4, b'l')
     os.kill(lessor, signal.SIGKILL)
     TAP.ok(
-        wait_until(lambda: get(c, b'l').count == 0, 30),
+        wait_until(lambda: c.range(b'l').count == 0, 30),
         'a lease expires even though the lessor was killed',
     )
     TAP.ok(
@@ -412,19 +405,19 @@ def test_lessor_dies(server, c):
 def test_auth(server, c):
     T = authpb.Permission
     for name in ('root', 'user'):
-        c.call(AU + 'UserAdd', name=name, password=name)
-        c.call(AU + 'RoleAdd', name=name)
-        c.call(AU + 'UserGrantRole', user=name, role=name)
+        c.call('Auth/UserAdd', name=name, password=name)
+        c.call('Auth/RoleAdd', name=name)
+        c.call('Auth/UserGrantRole', user=name, role=name)
     c.call(
-        AU + 'RoleGrantPermission',
+        'Auth/RoleGrantPermission',
         name='user',
         perm=T(permType=T.READWRITE, key=b'a', range_end=b'b'),
     )
-    c.call(AU + 'AuthEnable')
+    c.call('Auth/AuthEnable')
 
     def log_in(name):
         answer = claviger.Client(server).call(
-            AU + 'Authenticate', name=name, password=name
+            'Auth/Authenticate', name=name, password=name
         )
         return claviger.Client(server, token=answer.token)
 
@@ -462,7 +455,7 @@ def test_auth(server, c):
         100,
         'a keepalive is still permitted after a permitted key is attached',
     )
-    root.call(AU + 'UserRevokeRole', name='user', role='user')
+    root.call('Auth/UserRevokeRole', name='user', role='user')
     TAP.equal(
         error_of(lambda: stream.ask(lease)),
         denied,
@@ -475,7 +468,7 @@ def test_auth(server, c):
         100,
         'a user without permissions may renew a lease without keys',
     )
-    root.call(AU + 'UserChangePassword', name='user', password='x')
+    root.call('Auth/UserChangePassword', name='user', password='x')
     TAP.equal(
         error_of(lambda: stream.ask(empty)),
         (S.UNAVAILABLE, 'claviger: the token is no longer valid, log in again'),
@@ -491,10 +484,10 @@ def test_auth(server, c):
     TAP.equal(stream.ask(lease).TTL, 100, "root may renew another user's lease")
     grant_with_keys(root, 4, b'x1')
     TAP.ok(
-        wait_until(lambda: get(root, b'x1').count == 0, 20),
+        wait_until(lambda: root.range(b'x1').count == 0, 20),
         'leases expire while authentication is enabled',
     )
-    root.call(AU + 'AuthDisable')
+    root.call('Auth/AuthDisable')
 
 
 def main():

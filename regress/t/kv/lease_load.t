@@ -19,7 +19,6 @@ from claviger import pb, wait_until
 from claviger.harness import privileges
 
 TAP = claviger.Tap()
-KV, LE = 'etcdserverpb.KV/', 'etcdserverpb.Lease/'
 LEASES = claviger.scaled(10000)
 RATE = 1000
 
@@ -32,13 +31,9 @@ def keys(client):
     return client.range(b'm/', range_end=b'm0', count_only=True).count
 
 
-def in_flight(client, method, requests, response, window=200):
+def in_flight(client, method, requests, window=200):
     """All of these, many at one time."""
-    stub = client.channel.unary_unary(
-        '/' + method,
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=response.FromString,
-    )
+    stub = client.stub(method)
     waiting = []
     for request in requests:
         waiting.append(stub.future(request, timeout=30 * claviger.SLOW))
@@ -84,30 +79,24 @@ def test_many(server, c):
     start = time.time()
     in_flight(
         c,
-        LE + 'LeaseGrant',
+        'Lease/LeaseGrant',
         (pb.LeaseGrantRequest(ID=n + 1, TTL=ttl) for n in range(LEASES)),
-        pb.LeaseGrantResponse,
     )
     granted = time.time()
     in_flight(
         c,
-        KV + 'Put',
+        'KV/Put',
         (
             pb.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1)
             for n in range(0, LEASES, 10)
         ),
-        pb.PutResponse,
     )
     TAP.ok(
         granted - start < ttl,
         '%d leases are granted within their TTL (%.1f s)'
         % (LEASES, granted - start),
     )
-    stub = c.channel.stream_stream(
-        '/' + LE + 'LeaseKeepAlive',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=pb.LeaseKeepAliveResponse.FromString,
-    )
+    stub = c.stub('Lease/LeaseKeepAlive')
     # all of them end at about one moment
     kept = [
         a.TTL
@@ -175,9 +164,8 @@ def test_keys_first(server, c):
     try:
         in_flight(
             c,
-            LE + 'LeaseGrant',
+            'Lease/LeaseGrant',
             (pb.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)),
-            pb.LeaseGrantResponse,
         )
         c.call('Lease/LeaseGrant', ID=LEASES + 1, TTL=2)
         c.put(b'm/lock', b'v', lease=LEASES + 1)
@@ -263,11 +251,7 @@ def test_flood(server, c):
             yield pb.LeaseKeepAliveRequest(ID=lease)
 
     done = threading.Event()
-    stub = deaf.channel.stream_stream(
-        '/' + LE + 'LeaseKeepAlive',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=pb.LeaseKeepAliveResponse.FromString,
-    )
+    stub = deaf.stub('Lease/LeaseKeepAlive')
     answers = stub(endless(), timeout=60 * claviger.SLOW)
     time.sleep(4)
     after = memory_kb(server)

@@ -17,7 +17,6 @@ from claviger.client.rpc import leader_of
 L, C = protos['v3lockpb'], protos['v3electionpb']
 TAP = claviger.Tap()
 S = grpc.StatusCode
-LO, EL = 'v3lockpb.Lock/', 'v3electionpb.Election/'
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
@@ -59,17 +58,13 @@ def watched_ranges(server):
 class Call:
     """A call that waits, on a connection of its own."""
 
-    def __init__(self, server, method, request, response, token=None):
+    def __init__(self, server, method, request, token=None):
         self.client = claviger.Client(server, token=token)
-        stub = self.client.channel.unary_unary(
-            '/' + method,
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=response.FromString,
-        )
+        stub = self.client.stub(method)
         self.future = stub.future(
             request,
             timeout=60 * claviger.SLOW,
-            metadata=[('token', token)] if token else None,
+            metadata=self.client.metadata(),
         )
 
     def waits(self):
@@ -97,10 +92,7 @@ def are_waiting(server, calls, observers=0):
 
 def test_lock(server, c):
     waiting = lambda name, lease: Call(
-        server,
-        LO + 'Lock',
-        L.LockRequest(name=name, lease=lease),
-        L.LockResponse,
+        server, 'v3lockpb.Lock/Lock', L.LockRequest(name=name, lease=lease)
     )
     a, b, d = c.grant_lease(), c.grant_lease(), c.grant_lease()
     held = lock(c, b'l', a)
@@ -183,7 +175,7 @@ def test_lock(server, c):
         (S.UNKNOWN, 'mutex: session is expired'),
         'a waiting Lock call fails when its lease is revoked',
     )
-    own = Call(server, LO + 'Lock', L.LockRequest(name=b'l'), L.LockResponse)
+    own = Call(server, 'v3lockpb.Lock/Lock', L.LockRequest(name=b'l'))
     gets_in_line(c, b'l/', 2, 'a Lock call without a lease joins the queue')
     unlock(c, b'l/%x' % d)
     key = own.result().key
@@ -257,11 +249,7 @@ def test_election(server, c):
         'no watch remains after all Lock calls have ended',
     )
     seen = []
-    stub = claviger.Client(server).channel.unary_stream(
-        '/' + EL + 'Observe',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=C.LeaderResponse.FromString,
-    )
+    stub = claviger.Client(server).stub('v3electionpb.Election/Observe')
     stream = stub(C.LeaderRequest(name=b'e'), timeout=60 * claviger.SLOW)
 
     def observe():
@@ -304,9 +292,8 @@ def test_election(server, c):
     )
     second = Call(
         server,
-        EL + 'Campaign',
+        'v3electionpb.Election/Campaign',
         C.CampaignRequest(name=b'e', value=b'two', lease=b),
-        C.CampaignResponse,
     )
     gets_in_line(c, b'e/', 2, 'a second candidate joins the election')
     TAP.ok(
@@ -315,9 +302,8 @@ def test_election(server, c):
     )
     third = Call(
         server,
-        EL + 'Campaign',
+        'v3electionpb.Election/Campaign',
         C.CampaignRequest(name=b'e', value=b'three'),
-        C.CampaignResponse,
     )
     gets_in_line(c, b'e/', 3, 'a third candidate joins the election')
     resign(c, first)
@@ -450,9 +436,8 @@ def test_auth(server, c):
     lock(root, b'theirs')
     waiting = Call(
         server,
-        LO + 'Lock',
+        'v3lockpb.Lock/Lock',
         L.LockRequest(name=b'theirs'),
-        L.LockResponse,
         token=root.token,
     )
     gets_in_line(root, b'theirs/', 2, 'root joins the queue of a held lock')
@@ -464,20 +449,12 @@ def test_auth(server, c):
         )
     waiting.future.cancel()
     waiting = Call(
-        server,
-        LO + 'Lock',
-        L.LockRequest(name=b'mine'),
-        L.LockResponse,
-        token=token,
+        server, 'v3lockpb.Lock/Lock', L.LockRequest(name=b'mine'), token=token
     )
     gets_in_line(
         root, b'mine/', 2, 'a user joins the queue of a permitted lock'
     )
-    stub = user.channel.unary_stream(
-        '/' + EL + 'Observe',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=C.LeaderResponse.FromString,
-    )
+    stub = user.stub('v3electionpb.Election/Observe')
     stream = stub(
         C.LeaderRequest(name=b'mine'),
         timeout=60 * claviger.SLOW,
@@ -518,21 +495,16 @@ def test_token_ends():
         )
 
     c.token = log_in()
-    stub = c.channel.unary_stream(
-        '/' + EL + 'Observe',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=C.LeaderResponse.FromString,
-    )
+    stub = c.stub('v3electionpb.Election/Observe')
     stream = stub(
         C.LeaderRequest(name=b'e'),
         timeout=60 * claviger.SLOW,
-        metadata=[('token', c.token)],
+        metadata=c.metadata(),
     )
     waiting = Call(
         server,
-        LO + 'Lock',
+        'v3lockpb.Lock/Lock',
         L.LockRequest(name=b'l', lease=lease),
-        L.LockResponse,
         token=c.token,
     )
     gets_in_line(
@@ -588,9 +560,8 @@ def test_middle_leaves(server, c):
         calls.append(
             Call(
                 server,
-                LO + 'Lock',
+                'v3lockpb.Lock/Lock',
                 L.LockRequest(name=b'middle', lease=lease),
-                L.LockResponse,
             )
         )
         gets_in_line(
@@ -617,12 +588,11 @@ def test_waits_first():
     c = claviger.Client(server)
     lock(c, b'first', c.grant_lease())
     waiting = [
-        Call(server, LO + 'Lock', L.LockRequest(name=b'first'), L.LockResponse),
+        Call(server, 'v3lockpb.Lock/Lock', L.LockRequest(name=b'first')),
         Call(
             server,
-            EL + 'Campaign',
+            'v3electionpb.Election/Campaign',
             C.CampaignRequest(name=b'first', value=b'v'),
-            C.CampaignResponse,
         ),
     ]
     http = jsonclient.JsonClient(server)
@@ -634,11 +604,7 @@ def test_waits_first():
     )
     thread.start()
     observer = claviger.Client(server)
-    stub = observer.channel.unary_stream(
-        '/' + EL + 'Observe',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=C.LeaderResponse.FromString,
-    )
+    stub = observer.stub('v3electionpb.Election/Observe')
     told = stub(C.LeaderRequest(name=b'nobody'), timeout=60 * claviger.SLOW)
     TAP.ok(
         wait_until(
@@ -694,9 +660,8 @@ def main():
     lock(c, b'end', blocked)
     waiting = Call(
         server,
-        LO + 'Lock',
+        'v3lockpb.Lock/Lock',
         L.LockRequest(name=b'end', lease=c.grant_lease()),
-        L.LockResponse,
     )
     gets_in_line(
         c, b'end/', 2, 'a client joins the queue of a lock before the shutdown'

@@ -33,9 +33,7 @@ class Attempt:
     def __init__(self, method, until='claviger_watch_ranges'):
         others, before = claviger.backends(SERVER), metric(SERVER, until)
         self.client = claviger.Client(SERVER)
-        self.future = self.client.channel.unary_unary('/' + method).future(
-            REQUESTS[method].SerializeToString()
-        )
+        self.future = self.client.stub(method).future(REQUESTS[method])
         assert wait_until(
             lambda: self.future.done() or metric(SERVER, until) > before
         )
@@ -65,12 +63,8 @@ def has_key():
     return CLIENT.range(KEY).count == 1
 
 
-def delete(key):
-    CLIENT.delete(key)
-
-
 def reset():
-    delete(KEY)
+    CLIENT.delete(KEY)
     CLIENT.put(HOLDER, b'')
     assert wait_until(lambda: metric(SERVER, 'claviger_watch_ranges') == 0)
 
@@ -84,9 +78,9 @@ def check(method):
         reset()
         with Attempt(method).cancelled_late():
             for key in deleted:
-                delete(key)
+                CLIENT.delete(key)
             retry = Attempt(method)
-        delete(HOLDER)
+        CLIENT.delete(HOLDER)
         TAP.ok(
             retry.holds(),
             '%s: the late cleanup of a cancelled call spares a retry that %s'
@@ -97,7 +91,7 @@ def check(method):
     reset()
     first = Attempt(method)
     with Attempt(method).cancelled_late():
-        delete(HOLDER)
+        CLIENT.delete(HOLDER)
         assert first.holds()
     TAP.ok(
         has_key(),
@@ -133,7 +127,7 @@ for method in REQUESTS:
     TAP.ok(
         not has_key(), 'a call that is cancelled during its put leaves no key'
     )
-    delete(HOLDER)
+    CLIENT.delete(HOLDER)
     Attempt(method).close()
     cancel_during_put(method)
     TAP.ok(

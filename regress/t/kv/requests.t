@@ -10,7 +10,6 @@ import claviger
 from claviger import authpb, error_of, pb
 
 TAP = claviger.Tap()
-KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
 S = grpc.StatusCode
 LIMIT = 1572864
 
@@ -24,28 +23,28 @@ def raw(client, path, data, **options):
 
 
 def rng(**f):
-    return (KV + 'Range', pb.RangeRequest(**f))
+    return ('KV/Range', pb.RangeRequest(**f))
 
 
 def put(**f):
-    return (KV + 'Put', pb.PutRequest(**f))
+    return ('KV/Put', pb.PutRequest(**f))
 
 
 def delete(**f):
-    return (KV + 'DeleteRange', pb.DeleteRangeRequest(**f))
+    return ('KV/DeleteRange', pb.DeleteRangeRequest(**f))
 
 
 def txn(**f):
-    return (KV + 'Txn', pb.TxnRequest(**f))
+    return ('KV/Txn', pb.TxnRequest(**f))
 
 
 def compact(revision):
-    return (KV + 'Compact', pb.CompactionRequest(revision=revision))
+    return ('KV/Compact', pb.CompactionRequest(revision=revision))
 
 
 def auth(method, **f):
     name = method if method.startswith('Auth') else 'Auth' + method
-    return (AU + method, getattr(pb, name + 'Request')(**f))
+    return ('Auth/' + method, getattr(pb, name + 'Request')(**f))
 
 
 def op(**f):
@@ -286,7 +285,7 @@ def check_refused(client):
 
 
 def check_wire(client):
-    path = '/' + KV + 'Range'
+    path = '/etcdserverpb.KV/Range'
     TAP.equal(
         error_of(lambda: raw(client, '/no.Such/Thing', b'')),
         (S.UNIMPLEMENTED, 'unknown service no.Such'),
@@ -315,7 +314,7 @@ def check_wire(client):
             (code, text),
         )
     code, text = error_of(
-        lambda: raw(client, '/' + AU + 'UserGet', b'\x0a\x02\xff\xfe')
+        lambda: raw(client, '/etcdserverpb.Auth/UserGet', b'\x0a\x02\xff\xfe')
     )
     TAP.ok(
         code == S.INTERNAL
@@ -323,7 +322,7 @@ def check_wire(client):
         'invalid UTF-8 in a user name returns an unmarshalling error',
     )
     code, text = error_of(
-        lambda: raw(client, '/' + AU + 'UserGet', b'\x0a\x03a\0b')
+        lambda: raw(client, '/etcdserverpb.Auth/UserGet', b'\x0a\x03a\0b')
     )
     TAP.equal(code, S.INTERNAL, 'a zero byte in a user name is rejected')
     deep = b''
@@ -331,7 +330,7 @@ def check_wire(client):
         inner = b'\x22' + varint(len(deep)) + deep
         deep = b'\x12' + varint(len(inner)) + inner
     TAP.equal(
-        error_of(lambda: raw(client, '/' + KV + 'Txn', deep)),
+        error_of(lambda: raw(client, '/etcdserverpb.KV/Txn', deep)),
         TOO_MANY,
         '3000 nested transactions are rejected as too many operations',
     )
@@ -604,10 +603,8 @@ def check_large_answers(client):
 
 
 def check_deadline(client):
-    stub = client.channel.unary_unary(
-        '/' + KV + 'Range', request_serializer=None, response_deserializer=None
-    )
-    future = stub.future(b'\x0a\x01a', timeout=60 * claviger.SLOW)
+    stub = client.stub('KV/Range')
+    future = stub.future(pb.RangeRequest(key=b'a'), timeout=60 * claviger.SLOW)
     future.cancel()
     TAP.ok(
         client.call(*rng(key=b'k1')).count == 1,

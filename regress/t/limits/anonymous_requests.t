@@ -58,11 +58,7 @@ def main():
     checker, watcher = claviger.Client(server), claviger.Client(server)
     pages, user, login = [jsonclient.Connection(server) for _ in range(3)]
     check = lambda: checker.call('grpc.health.v1.Health/Check').status
-    watch = watcher.channel.unary_stream(
-        '/grpc.health.v1.Health/Watch',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=H.HealthCheckResponse.FromString,
-    )
+    watch = watcher.stub('grpc.health.v1.Health/Watch')
     watches = []
     unproven = {
         'Health/Check': backend_for(check),

@@ -22,10 +22,6 @@ def log_in(server, name):
     return client
 
 
-def put(client, key):
-    client.put(key)
-
-
 def grant_lease(client):
     """Returns the text of the error, or None."""
     return claviger.text_of(lambda: client.call('Lease/LeaseGrant', TTL=9000))
@@ -43,14 +39,14 @@ def test_large_revocation(server, admin):
     assert all(
         watch.create(key=b'/app/k').created for watch in watches.values()
     )
-    put(root, b'/app/a')
-    put(root, b'/app/b')
+    root.put(b'/app/a')
+    root.put(b'/app/b')
     session = console.Client(server, 'ann')
     session.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys')
     session.ask('FETCH 1 FROM c')
 
     admin.ask("REVOKE READ ON PREFIX '/app/' FROM %s" % MANY_ROLES)
-    put(root, b'/app/k')
+    root.put(b'/app/k')
     answers = {name: watch.get() for name, watch in watches.items()}
     TAP.equal(
         [

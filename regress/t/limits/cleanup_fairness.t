@@ -42,9 +42,7 @@ def start(*args):
 
 
 def later(client, method, request):
-    return client.channel.unary_unary('/' + method).future(
-        request.SerializeToString(), metadata=[('token', client.token)]
-    )
+    return client.stub(method).future(request, metadata=client.metadata())
 
 
 def count(client, prefix, revision=0):
@@ -133,9 +131,7 @@ def waiters_leave():
             ),
         ]
     )
-    alice.calls = [
-        later(alice, 'etcdserverpb.KV/Txn', expensive) for _ in range(2)
-    ]
+    alice.calls = [later(alice, 'KV/Txn', expensive) for _ in range(2)]
     TAP.ok(
         wait_until(
             lambda: metric(server, THROTTLED) > throttled

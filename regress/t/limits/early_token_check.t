@@ -2,10 +2,10 @@
 # access checks
 """A token is checked when the headers of its request arrive, so that a slow
 upload is charged to its user."""
+import contextlib
 import json
 import signal
 
-import grpc
 import hpack
 
 import claviger
@@ -24,6 +24,7 @@ from claviger.client.rawhttp2 import (
     message,
     request_head,
 )
+from claviger.client.rpc import rpc_of
 
 TAP = claviger.Tap()
 GRACE = 1
@@ -164,17 +165,14 @@ def test_one_server():
         'gRPC: a large first request with a stale token is told that the token is invalid',
     )
     client.close()
-    with grpc.insecure_channel(
-        server.endpoint, [('grpc.use_local_subchannel_pool', 1)]
-    ) as channel:
-        health = channel.unary_stream('/grpc.health.v1.Health/Watch')(b'')
+    with contextlib.closing(claviger.Client(server)) as client:
+        health = client.stub('grpc.health.v1.Health/Watch')(
+            rpc_of('grpc.health.v1.Health/Watch').request()
+        )
         next(health)
-        put = channel.unary_unary('/etcdserverpb.KV/Put')
-        request = pb.PutRequest(key=b'a', value=LARGE).SerializeToString()
+        stale_client = client.with_token(stale)
         TAP.like(
-            claviger.text_of(
-                lambda: put(request, 10 * claviger.SLOW, [('token', stale)])
-            ),
+            claviger.text_of(lambda: stale_client.put(b'a', LARGE, timeout=10)),
             'invalid auth token',
             'gRPC: a health watch on the same connection does not hold that answer back',
         )

@@ -19,23 +19,17 @@ THROTTLED, WITHDRAWN, PROPOSED = (
 REQUESTS = 'claviger_requests_total'
 
 
-def later(client, method, request, response):
-    call = client.channel.unary_unary(
-        '/' + 'etcdserverpb.KV/' + method,
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=response.FromString,
-    )
+def later(client, method, request):
+    call = client.stub('KV/' + method)
     return call.future(
         request,
         timeout=120 * claviger.SLOW,
-        metadata=[('token', client.token)] if client.token else [],
+        metadata=client.metadata(),
     )
 
 
 def put_later(client, key):
-    return later(
-        client, 'Put', pb.PutRequest(key=key, value=b'v'), pb.PutResponse
-    )
+    return later(client, 'Put', pb.PutRequest(key=key, value=b'v'))
 
 
 def expensive_later(client, key):
@@ -52,7 +46,6 @@ def expensive_later(client, key):
                 ),
             ]
         ),
-        pb.TxnResponse,
     )
 
 
@@ -114,9 +107,7 @@ def users_take_turns(server, points):
     large = pb.PutRequest(key=b'a', value=b'v' * 1400000)
     # PROPOSED would also count the entries for the usage record
     n = behind_alice(
-        lambda: [
-            later(client, 'Put', large, pb.PutResponse) for client in alices * 2
-        ],
+        lambda: [later(client, 'Put', large) for client in alices * 2],
         5,
         put_later,
         lambda: len(logfiles.entries(server.data, '--kind=put', '--user=root')),
@@ -211,10 +202,7 @@ def main():
     proposed = metric(server, PROPOSED)
     throttled = metric(server, THROTTLED)
     grow = later(
-        greedy,
-        'Put',
-        pb.PutRequest(key=b'grows', value=b'v' * 1000000),
-        pb.PutResponse,
+        greedy, 'Put', pb.PutRequest(key=b'grows', value=b'v' * 1000000)
     )
     TAP.ok(
         reaches(PROPOSED, proposed + 1),
@@ -229,7 +217,6 @@ def main():
                 + [pb.RequestOp(request_range=pb.RangeRequest(key=b'grows'))]
                 * 20
             ),
-            pb.TxnResponse,
         )
         for _ in range(2)
     ]

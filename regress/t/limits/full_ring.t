@@ -15,24 +15,16 @@ MEMORY_KB = 48 * 1024 * (4 if claviger.SANITIZER else 1)
 
 
 def put_later(client, key, value, timeout=120):
-    call = client.channel.unary_unary(
-        '/' + 'etcdserverpb.KV/' + 'Put',
-        request_serializer=lambda m: m.SerializeToString(),
-        response_deserializer=pb.PutResponse.FromString,
-    )
+    call = client.stub('KV/Put')
     return call.future(
         pb.PutRequest(key=key, value=value), timeout=timeout * claviger.SLOW
     )
 
 
-def get(client, serializable=False, **fields):
-    return client.call('KV/Range', serializable=serializable, **fields)
-
-
 def put_at_once(server, name, n, size):
     """Each is done, once, and holds what was put."""
     client = claviger.Client(server)
-    before = get(client, key=b'k').header.revision
+    before = client.range(b'k').header.revision
     calls = [
         put_later(client, b'%s/%05d' % (name, i), b'%d.' % i * (size // 6))
         for i in range(n)
@@ -55,9 +47,8 @@ def put_at_once(server, name, n, size):
     )
     bad = []
     for first in range(0, n, 50):
-        for kv in get(
-            client,
-            key=b'%s/%05d' % (name, first),
+        for kv in client.range(
+            b'%s/%05d' % (name, first),
             range_end=b'%s/%05d' % (name, first + 50),
         ).kvs:
             i = int(kv.key[-5:])
@@ -83,10 +74,10 @@ is_settled.last, is_settled.times = None, 0
 def worker_stands(server, n, size):
     """It is stopped, and goes on."""
     other = claviger.Client(server)
-    get(other, key=b'k')
+    other.range(b'k')
     before = claviger.backends(server)
     client = claviger.Client(server)
-    get(client, key=b'k')
+    client.range(b'k')
     (backend,) = claviger.backends(server) - before
     worker = claviger.raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
@@ -103,7 +94,7 @@ def worker_stands(server, n, size):
     print('# memory %d kB' % private_kb(backend), flush=True)
     TAP.equal(
         (
-            error_of(lambda: get(other, serializable=True, key=b'k')),
+            error_of(lambda: other.range(b'k', serializable=True)),
             [call for call in calls if call.done()],
         ),
         (None, []),
@@ -118,7 +109,7 @@ def worker_stands(server, n, size):
         'all waiting puts succeed when the raft worker resumes',
     )
     TAP.equal(
-        get(other, key=b'stands/', range_end=b'stands0', count_only=True).count,
+        other.range(b'stands/', range_end=b'stands0', count_only=True).count,
         n,
         'all waiting puts are stored after the raft worker resumes',
     )
@@ -126,7 +117,7 @@ def worker_stands(server, n, size):
 
 def worker_stands_too_long(server, n, size):
     client = claviger.Client(server)
-    get(client, key=b'k')
+    client.range(b'k')
     worker = claviger.raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     calls = [
@@ -155,8 +146,8 @@ def worker_stands_too_long(server, n, size):
     TAP.equal(
         [
             kv.key
-            for kv in get(
-                client, key=b'long/', range_end=b'long0', keys_only=True
+            for kv in client.range(
+                b'long/', range_end=b'long0', keys_only=True
             ).kvs
             if kv.version != 1
         ],

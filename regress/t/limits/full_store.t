@@ -296,9 +296,7 @@ def send_at_once(senders, request, n):
     Returns the futures."""
     stubs = [
         (
-            claviger.Client(member).channel.unary_unary(
-                '/etcdserverpb.KV/Txn', pb.TxnRequest.SerializeToString
-            ),
+            claviger.Client(member).stub('KV/Txn'),
             [('token', token)],
         )
         for member, token in senders

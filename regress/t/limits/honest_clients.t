@@ -82,18 +82,17 @@ def test_streams():
     put = lambda: client.put(b'a')
     put()
     backends = claviger.backends(server)
+    # Client.stub() would start a thread for each stream
     watch = client.channel.unary_stream('/etcdserverpb.Watch/Watch')
     streams = [watch(WATCH, 300) for _ in range(5500)]
     # gRPC 1.51 overlooks a raised limit on streams until it begins another call
-    read, reads = client.channel.unary_unary('/etcdserverpb.KV/Range'), []
+    read, reads = client.stub('KV/Range'), []
     assert wait_until(
         lambda: claviger.metric(
             server, 'etcd_debugging_mvcc_watch_stream_total'
         )
         == len(streams)
-        or reads.append(
-            read.future(pb.RangeRequest(key=b'a').SerializeToString())
-        )
+        or reads.append(read.future(pb.RangeRequest(key=b'a')))
     )
     next(streams[-1])
     put()
@@ -154,10 +153,7 @@ def test_logins():
     ).start()
     access.set_up_auth(server)
     client = claviger.Client(server)
-    login = client.channel.unary_unary(
-        '/etcdserverpb.Auth/Authenticate',
-        pb.AuthenticateRequest.SerializeToString,
-    )
+    login = client.stub('Auth/Authenticate')
     calls = [
         login.future(pb.AuthenticateRequest(name='root', password='root'))
         for _ in range(30)

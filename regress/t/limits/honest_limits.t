@@ -20,7 +20,7 @@ import claviger
 from claviger import pb
 from claviger.client import rawgrpc
 from claviger.client.rawhttp2 import PING, WINDOW, frame
-from claviger.client.rpc import RPCS
+from claviger.client.rpc import rpc_of
 from claviger.server import etcd
 
 TAP = claviger.Tap()
@@ -40,23 +40,17 @@ def case(limit=None, etcd_serves=True, waits=False, args=()):
 class Client(claviger.Client):
     def begin(self, method, **fields):
         """The future of a unary call, or the responses of a stream."""
-        path = method if '.' in method else 'etcdserverpb.' + method
-        rpc = RPCS[path]
-        codec = (
-            '/' + path,
-            rpc.request.SerializeToString,
-            rpc.response.FromString,
-        )
-        stub = (
-            self.channel.unary_unary(*codec).future
-            if rpc.kind == 'RPC_UNARY'
-            else self.channel.unary_stream(*codec)
-        )
-        return stub(
-            rpc.request(**fields),
-            400,
-            [('token', self.token)] if self.token else [],
-        )
+        rpc = rpc_of(method)
+        if rpc.kind == 'RPC_UNARY':
+            stub = self.stub(method).future
+        else:
+            # stub() would start a thread for each of thousands of watches
+            stub = self.channel.unary_stream(
+                '/' + rpc.path,
+                rpc.request.SerializeToString,
+                rpc.response.FromString,
+            )
+        return stub(rpc.request(**fields), 400, self.metadata())
 
     def do(self, method, **fields):
         return self.begin(method, **fields).result()
@@ -331,11 +325,7 @@ def watches_110000_on_one_stream(server, client):
         pb.WatchRequest(create_request={'key': b'k%d' % i})
         for i in range(110000)
     )
-    responses = client.channel.stream_stream(
-        '/etcdserverpb.Watch/Watch',
-        pb.WatchRequest.SerializeToString,
-        pb.WatchResponse.FromString,
-    )(requests, 400)
+    responses = client.stub('Watch/Watch')(requests, 400)
     assert not any(next(responses).canceled for _ in range(110000))
     client.do('KV/Put', key=b'k109999')
     assert next(responses).events

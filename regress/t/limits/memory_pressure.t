@@ -344,6 +344,7 @@ class Trial(claviger.Cluster):
     def snapshot(self):
         def save():
             client = claviger.Client(self[0])
+            # the responses are not parsed, so that the client keeps up
             for _ in client.channel.unary_stream(
                 '/etcdserverpb.Maintenance/Snapshot'
             )(b'', 300, [('token', self.token)]):

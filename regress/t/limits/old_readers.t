@@ -252,11 +252,7 @@ def test_overtaken(server, client):
         reader.range(b'k')
         (backend,) = claviger.backends(server) - before
         POINTS.arm(point, 'stop', backend)
-        read = reader.channel.unary_unary(
-            '/etcdserverpb.KV/Range',
-            pb.RangeRequest.SerializeToString,
-            pb.RangeResponse.FromString,
-        )
+        read = reader.stub('KV/Range')
         answer = read.future(
             pb.RangeRequest(key=b'w', range_end=b'x', serializable=True)
         )

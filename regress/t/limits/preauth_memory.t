@@ -26,8 +26,8 @@ MB = 1024 * 1024
 def burst(server, token, n, size):
     """So many puts at one time are the first requests of a connection."""
     client = claviger.Client(server)
-    put = client.channel.unary_unary('/etcdserverpb.KV/Put')
-    request = pb.PutRequest(key=b'a', value=bytes(size)).SerializeToString()
+    put = client.stub('KV/Put')
+    request = pb.PutRequest(key=b'a', value=bytes(size))
     calls = [
         put.future(
             request,

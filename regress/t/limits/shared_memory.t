@@ -54,11 +54,7 @@ def op_range(**fields):
 
 
 def txn_later(client, *ops):
-    stub = client.channel.unary_unary(
-        '/' + 'etcdserverpb.KV/' + 'Txn',
-        pb.TxnRequest.SerializeToString,
-        pb.TxnResponse.FromString,
-    )
+    stub = client.stub('KV/Txn')
     return stub.future(pb.TxnRequest(success=ops))
 
 

@@ -86,11 +86,7 @@ def check(kind, cluster):
         yield request
         ended.wait()
 
-    responses = alice.channel.stream_stream(
-        '/etcdserverpb.Watch/Watch',
-        pb.WatchRequest.SerializeToString,
-        pb.WatchResponse.FromString,
-    )(requests(), 60, [('token', alice.token)])
+    responses = alice.stub('Watch/Watch')(requests(), 60, alice.metadata())
     TAP.equal(
         next(r.events[0].kv.value for r in responses if r.events),
         kind.encode(),

@@ -17,9 +17,6 @@ import claviger
 from claviger import authpb, error_of, run, wait_until
 
 TAP = claviger.Tap()
-KV, MA, AU, LE = (
-    'etcdserverpb.%s/' % s for s in ('KV', 'Maintenance', 'Auth', 'Lease')
-)
 RESTORE, DUMP = (
     claviger.program(name) for name in ('clav_restore', 'clav_dump')
 )
@@ -38,30 +35,30 @@ class Side:
 
     def log_in(self):
         answer = self.client.call(
-            AU + 'Authenticate', name='root', password='pw'
+            'Auth/Authenticate', name='root', password='pw'
         )
         self.client.token = answer.token
 
     def state(self):
-        keys = self.client.call(KV + 'Range', key=b'\0', range_end=b'\0')
+        keys = self.client.call('KV/Range', key=b'\0', range_end=b'\0')
         old = self.client.call(
-            KV + 'Range',
+            'KV/Range',
             key=b'\0',
             range_end=b'\0',
             revision=keys.header.revision - 5,
         )
-        users = self.client.call(AU + 'UserList').users
+        users = self.client.call('Auth/UserList').users
         roles = {
-            u: list(self.client.call(AU + 'UserGet', name=u).roles)
+            u: list(self.client.call('Auth/UserGet', name=u).roles)
             for u in users
         }
-        role = self.client.call(AU + 'RoleGet', role='r').perm
-        status = self.client.call(AU + 'AuthStatus')
-        leases = self.client.call(LE + 'LeaseLeases').leases
+        role = self.client.call('Auth/RoleGet', role='r').perm
+        status = self.client.call('Auth/AuthStatus')
+        leases = self.client.call('Lease/LeaseLeases').leases
         attached = [
             list(
                 self.client.call(
-                    LE + 'LeaseTimeToLive', ID=lease.ID, keys=True
+                    'Lease/LeaseTimeToLive', ID=lease.ID, keys=True
                 ).keys
             )
             for lease in leases
@@ -79,8 +76,8 @@ class Side:
 
     def hashes(self):
         return (
-            self.client.call(MA + 'HashKV').hash,
-            self.client.call(MA + 'Hash').hash,
+            self.client.call('Maintenance/HashKV').hash,
+            self.client.call('Maintenance/Hash').hash,
         )
 
 
@@ -88,30 +85,30 @@ def make_source():
     # root logs in once
     side = Side(claviger.Server(args=['--auth-token-ttl', '36000']).start())
     put = lambda key, value, lease=0: side.client.call(
-        KV + 'Put', key=key, value=value, lease=lease
+        'KV/Put', key=key, value=value, lease=lease
     )
     for i in range(200):
         put(b'key%d' % (i % 50), b'value %d' % i)
-    side.client.call(LE + 'LeaseGrant', ID=4711, TTL=3000)
+    side.client.call('Lease/LeaseGrant', ID=4711, TTL=3000)
     put(b'leased', b'x', 4711)
     put(b'\xff\0binary', b'\xfe\n"\\')
-    side.client.call(KV + 'Compact', revision=100)
+    side.client.call('KV/Compact', revision=100)
     for name in ('root', 'bob'):
-        side.client.call(AU + 'UserAdd', name=name, password='pw')
+        side.client.call('Auth/UserAdd', name=name, password='pw')
     for name in ('root', 'r'):
-        side.client.call(AU + 'RoleAdd', name=name)
+        side.client.call('Auth/RoleAdd', name=name)
     side.client.call(
-        AU + 'RoleGrantPermission',
+        'Auth/RoleGrantPermission',
         name='r',
         perm=authpb.Permission(permType=2, key=b'key', range_end=b'kez'),
     )
     for user, role in (('root', 'root'), ('bob', 'r')):
-        side.client.call(AU + 'UserGrantRole', user=user, role=role)
-    side.client.call(AU + 'AuthEnable')
+        side.client.call('Auth/UserGrantRole', user=user, role=role)
+    side.client.call('Auth/AuthEnable')
     side.log_in()
     for i in range(5):
         put(b'key%d' % i, b'late')
-    side.client.call(KV + 'DeleteRange', key=b'key7')
+    side.client.call('KV/DeleteRange', key=b'key7')
     return side
 
 
@@ -156,13 +153,15 @@ def test_comes_back(source, path):
         side.hashes(), hashes, 'a restored server has the same Hash and HashKV'
     )
     bob = claviger.Client(side.server)
-    bob.token = bob.call(AU + 'Authenticate', name='bob', password='pw').token
+    bob.token = bob.client.call(
+        'Auth/Authenticate', name='bob', password='pw'
+    ).token
     TAP.equal(
-        error_of(lambda: bob.call(KV + 'Put', key=b'other')),
+        error_of(lambda: bob.client.call('KV/Put', key=b'other')),
         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'),
         "a restored server denies a write outside the user's permissions",
     )
-    revision = bob.call(KV + 'Put', key=b'key1').header.revision
+    revision = bob.client.call('KV/Put', key=b'key1').header.revision
     TAP.equal(
         revision,
         want[0] + 1,
@@ -170,25 +169,23 @@ def test_comes_back(source, path):
     )
 
     def put_with_short_lease():
-        lease = side.client.call(LE + 'LeaseGrant', TTL=1).ID
-        side.client.call(KV + 'Put', key=b'short', lease=lease)
+        lease = side.client.call('Lease/LeaseGrant', TTL=1).ID
+        side.client.call('KV/Put', key=b'short', lease=lease)
 
     # the lease may expire before the put
     assert wait_until(lambda: error_of(put_with_short_lease) is None)
     TAP.ok(
-        wait_until(
-            lambda: not side.client.call(KV + 'Range', key=b'short').kvs
-        ),
+        wait_until(lambda: not side.client.call('KV/Range', key=b'short').kvs),
         'leases expire on a restored server with authentication enabled',
     )
     side.server.kill9()
     side.server.start()
     again = claviger.Client(side.server)
-    again.token = again.call(
-        AU + 'Authenticate', name='bob', password='pw'
+    again.token = again.client.call(
+        'Auth/Authenticate', name='bob', password='pw'
     ).token
     TAP.equal(
-        again.call(KV + 'Range', key=b'key1').kvs[0].mod_revision,
+        again.client.call('KV/Range', key=b'key1').kvs[0].mod_revision,
         revision,
         'a write to a restored server survives kill -9',
     )
@@ -207,7 +204,7 @@ def test_bump(source, path):
         '--initial-cluster-token',
         'another',
     )
-    now = side.client.call(KV + 'Range', key=b'leased')
+    now = side.client.call('KV/Range', key=b'leased')
     TAP.equal(
         now.header.revision,
         revision + 1000000,
@@ -217,7 +214,7 @@ def test_bump(source, path):
     TAP.equal(
         error_of(
             lambda: side.client.call(
-                KV + 'Range', key=b'leased', revision=revision
+                'KV/Range', key=b'leased', revision=revision
             )
         ),
         COMPACTED,
@@ -225,7 +222,7 @@ def test_bump(source, path):
     )
     TAP.ok(
         now.header.cluster_id
-        != source.client.call(MA + 'Status').header.cluster_id,
+        != source.call('Maintenance/Status').header.cluster_id,
         'another cluster token gives the restored server another cluster ID',
     )
     side.server.stop()
@@ -439,7 +436,7 @@ def test_in_place(source, path):
     with open(server.data + '/claviger.conf', 'a') as file:
         file.write('raft_log_segment_bytes = 1048576; log_level = "fatal";')
     server.args.append('--log-level=info')
-    server.start().put(b'precious')
+    Side(server.start()).call('KV/Put', key=b'precious')
     TAP.like(
         restore('--replace')[1],
         'is in use',

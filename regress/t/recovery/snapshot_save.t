@@ -17,7 +17,6 @@ import claviger
 from claviger import pb
 
 TAP = claviger.Tap()
-MA = 'etcdserverpb.Maintenance/'
 RESTORE, DUMP = (
     claviger.program(name) for name in ('clav_restore', 'clav_dump')
 )
@@ -32,11 +31,7 @@ class World:
     def open(self):
         """A stream of its own connection, not yet read."""
         client = claviger.Client(self.server)
-        stub = client.channel.unary_stream(
-            '/' + MA + 'Snapshot',
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=pb.SnapshotResponse.FromString,
-        )
+        stub = client.stub('Maintenance/Snapshot')
         return client, stub(pb.SnapshotRequest(), timeout=120 * claviger.SLOW)
 
     def snapshot(self):

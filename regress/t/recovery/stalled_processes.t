@@ -106,10 +106,9 @@ def has_pinged(systemd):
 
 def probes(name):
     server = start('--worker-stall-timeout=0')
-    statuses = server.client.channel.unary_stream(
-        '/grpc.health.v1.Health/Watch',
-        response_deserializer=H.HealthCheckResponse.FromString,
-    )(b'', timeout=200 * claviger.SLOW)
+    statuses = server.client.stub('grpc.health.v1.Health/Watch')(
+        H.HealthCheckRequest(), timeout=200 * claviger.SLOW
+    )
     yield 'gRPC health is SERVING before the stall', next(
         statuses
     ).status == SERVING

@@ -217,9 +217,7 @@ def client_gives_up():
     ).start()
     client = claviger.Client(server)
     held = points.arm('apply-before-batch', 'hold')
-    put = client.channel.unary_unary('/etcdserverpb.KV/Put').future(
-        pb.PutRequest(key=b'a').SerializeToString()
-    )
+    put = client.stub('KV/Put').future(pb.PutRequest(key=b'a'))
     shows(server, '- 127.0.0.1 Put')
     # the put began before its title appeared, so it is over both limits of 1 ms
     # by then

@@ -11,9 +11,6 @@ from claviger import wait_until
 from claviger.faults import seccomp
 
 TAP = claviger.Tap()
-KV, AU, MA, LE = (
-    'etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease')
-)
 WATCHDOG_USEC = 300000
 
 
@@ -138,7 +135,7 @@ own = [p.pid for p in claviger.processes(server) if p.pid != backend]
 for pid in own:
     os.kill(pid, signal.SIGTERM)
 client = claviger.Client(server)
-client.call(KV + 'Put', key=b'a', value=b'b')
+client.call('KV/Put', key=b'a', value=b'b')
 TAP.ok(
     set(own) <= {p.pid for p in claviger.processes(server)},
     'the raft worker and the auxiliary processes ignore a direct SIGTERM',
@@ -169,20 +166,20 @@ if seccomp.is_possible():
         'the server becomes ready under the system call filter of a hardened unit',
     )
     client = claviger.Client(server)
-    lease = client.call(LE + 'LeaseGrant', TTL=100).ID
-    client.call(KV + 'Put', key=b'a', value=b'b', lease=lease)
-    client.call(MA + 'Defragment')
+    lease = client.call('Lease/LeaseGrant', TTL=100).ID
+    client.call('KV/Put', key=b'a', value=b'b', lease=lease)
+    client.call('Maintenance/Defragment')
     TAP.ok(
-        client.stream(MA + 'Snapshot'),
+        client.stream('Maintenance/Snapshot'),
         'the server sends a snapshot in a hardened unit',
     )
-    client.call(AU + 'UserAdd', name='root', password='x')
-    client.call(AU + 'UserGrantRole', user='root', role='root')
-    client.call(AU + 'AuthEnable')
+    client.call('Auth/UserAdd', name='root', password='x')
+    client.call('Auth/UserGrantRole', user='root', role='root')
+    client.call('Auth/AuthEnable')
     client.token = client.call(
-        AU + 'Authenticate', name='root', password='x'
+        'Auth/Authenticate', name='root', password='x'
     ).token
-    answer = client.call(KV + 'Range', key=b'a')
+    answer = client.call('KV/Range', key=b'a')
     TAP.equal(
         answer.kvs[0].value,
         b'b',

@@ -406,11 +406,7 @@ class Workload:
             )
             is_over.wait()
 
-        stub = client.channel.stream_stream(
-            '/etcdserverpb.Watch/Watch',
-            pb.WatchRequest.SerializeToString,
-            pb.WatchResponse.FromString,
-        )
+        stub = client.stub('Watch/Watch')
         for answer in stub(
             requests(),
             timeout=3 * claviger.SLOW,

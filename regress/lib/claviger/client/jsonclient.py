@@ -15,7 +15,7 @@ import grpc
 from google.protobuf import json_format
 
 import claviger
-from claviger.client.rpc import Calls, message_of, rpc_of
+from claviger.client.rpc import RPCS, Calls, message_of, rpc_of
 
 # the HTTP status of each gRPC code (doc/reference/etcd-api.md 11)
 HTTP_STATUS = [
@@ -40,25 +40,9 @@ HTTP_STATUS = [
 CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 
-def rpcs():
-    """The server's own list: (symbol, 'package.Service/Method', kind,
-    protobuf-c's name of the request)."""
-    with open(
-        os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')
-    ) as file:
-        entries = re.findall(
-            r'RPC\((\w+), "([\w.]+)", "(\w+)", (\w+), [^,]+,\s+(\w+)__descriptor',
-            file.read(),
-        )
-    return [
-        (symbol, service + '/' + method, kind, request)
-        for symbol, service, method, kind, request in entries
-    ]
-
-
 def routes():
     """Paths by 'package.Service/Method', from the server's own lists."""
-    methods = {symbol: method for symbol, method, _, _ in rpcs()}
+    methods = {rpc.symbol: rpc.path for rpc in RPCS.values()}
     found = {}
     for path, symbol in re.findall(
         r'ROUTE\("([^"]+)", (\w+)\)',

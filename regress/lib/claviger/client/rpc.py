@@ -30,7 +30,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from claviger.harness.environment import SLOW, TOP
 from claviger.harness.scratch import path
 
-Rpc = collections.namedtuple('Rpc', 'path kind flags request response')
+Rpc = collections.namedtuple('Rpc', 'symbol path kind flags request response')
 
 
 def _load_protos():
@@ -91,13 +91,14 @@ def _read_rpclist():
         ]
     rpcs = [
         Rpc(
+            symbol,
             service + '/' + method,
             kind,
             flags,
             classes[letters(request)],
             classes[letters(response)],
         )
-        for _, service, method, kind, flags, request, response, _ in rows
+        for symbol, service, method, kind, flags, request, response, _ in rows
     ]
     return {rpc.path: rpc for rpc in rpcs}
 

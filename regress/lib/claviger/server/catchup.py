@@ -79,11 +79,8 @@ def put_uncommitted(tap, leader, key, n=1):
         )[1].count('"%s"' % key)
 
     client = claviger.Client(leader)
-    stub = client.channel.unary_unary('/etcdserverpb.KV/Put')
-    calls = [
-        stub.future(pb.PutRequest(key=key.encode()).SerializeToString())
-        for _ in range(n)
-    ]
+    stub = client.stub('KV/Put')
+    calls = [stub.future(pb.PutRequest(key=key.encode())) for _ in range(n)]
     leader.cluster.wait(
         lambda: nstored() >= n or leader.status().leader != leader.id,
         'the entries',

@@ -269,10 +269,8 @@ def free_space(member, **keys):
 
 def grant_leases(member, n):
     client = claviger.Client(member)
-    grant, request = (
-        client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant'),
-        pb.LeaseGrantRequest(TTL=36000).SerializeToString(),
-    )
+    grant = client.stub('Lease/LeaseGrant')
+    request = pb.LeaseGrantRequest(TTL=36000)
     for done in range(0, n, 500):
         for call in [grant.future(request) for _ in range(min(500, n - done))]:
             call.result()

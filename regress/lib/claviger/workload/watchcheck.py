@@ -66,12 +66,8 @@ class Follower(threading.Thread):
             yield self.ask()
             over.wait()
 
-        stub = client.channel.stream_stream(
-            '/' + WATCH,
-            request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=pb.WatchResponse.FromString,
-        )
-        call = stub(requests(), metadata=[('token', token)] if token else [])
+        stub = client.stub(WATCH)
+        call = stub(requests(), metadata=client.metadata())
         self.cancel = call.cancel
         try:
             for answer in call:
