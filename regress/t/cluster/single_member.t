@@ -1,16 +1,12 @@
 #!/usr/bin/python3
 """Members, MoveLeader and Downgrade: what one node answers, beside Debian's
 etcd where both must say the same."""
-import os
-import shutil
-import subprocess
-import tempfile
-import time
 
 import grpc
 
 import claviger
 from claviger import pb
+from claviger.server.etcd import Etcd
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
@@ -19,54 +15,6 @@ NOT_ENOUGH = (
     'etcdserver: re-configuration failed due to not enough started members',
 )
 OTHER = 'http://127.0.0.1:1'
-
-
-class Etcd:
-    """Debian's, with a data directory and ports of its own."""
-
-    def __init__(self):
-        self.dir = tempfile.mkdtemp(prefix='etcd-')
-        self.endpoint = '127.0.0.1:%d' % claviger.free_port()
-        self.peer = 'http://127.0.0.1:%d' % claviger.free_port()
-        client = 'http://' + self.endpoint
-        self.log = open(os.path.join(self.dir, 'log'), 'w')
-        self.process = subprocess.Popen(
-            [
-                'etcd',
-                '--name',
-                'default',
-                '--data-dir',
-                os.path.join(self.dir, 'data'),
-                '--listen-client-urls',
-                client,
-                '--advertise-client-urls',
-                client,
-                '--listen-peer-urls',
-                self.peer,
-                '--initial-advertise-peer-urls',
-                self.peer,
-                '--initial-cluster',
-                'default=' + self.peer,
-            ],
-            stdout=self.log,
-            stderr=self.log,
-        )
-        self.client = claviger.Client(self)
-        end = time.time() + 30 * claviger.SLOW
-        while time.time() < end:
-            try:
-                self.client.put(b'up', timeout=1)
-                return
-            except grpc.RpcError:
-                time.sleep(0.1)
-        raise RuntimeError('etcd did not start')
-
-    def stop(self):
-        self.client.close()
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
-        shutil.rmtree(self.dir, ignore_errors=True)
 
 
 class Side:
@@ -253,15 +201,23 @@ def test_etcdctl(server, ours):
 
 def main():
     server = claviger.Server().start()
-    etcd = Etcd()
-    try:
-        ours = Side(claviger.Client(server), 'http://localhost:2380')
-        test_same(ours, Side(etcd.client, etcd.peer))
-        test_own(ours)
-        test_downgrade(ours)
-        test_etcdctl(server, ours)
-    finally:
-        etcd.stop()
+    # the comparison needs the same name on both sides, and the peer URLs
+    peer = 'http://127.0.0.1:%d' % claviger.free_port()
+    etcd = Etcd(
+        [
+            '--name=default',
+            '--listen-peer-urls=' + peer,
+            '--initial-advertise-peer-urls=' + peer,
+            '--initial-cluster=default=' + peer,
+        ]
+    ).start()
+    etcd.put(b'up')
+    ours = Side(claviger.Client(server), 'http://localhost:2380')
+    test_same(ours, Side(claviger.Client(etcd), peer))
+    test_own(ours)
+    test_downgrade(ours)
+    test_etcdctl(server, ours)
+    etcd.kill9()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 

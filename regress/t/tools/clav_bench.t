@@ -7,13 +7,13 @@ server and Debian's etcd; what it reports, and what it says when it cannot.
 
 LONG=1 also runs regress/bench/benchmark --small as a whole.
 """
-import atexit
 import json
 import os
 import subprocess
 import tempfile
 
 import claviger
+from claviger.server.etcd import Etcd
 
 TAP = claviger.Tap()
 BENCH = claviger.program('clav_bench')
@@ -104,53 +104,6 @@ def set_up(url, ca=None):
             capture_output=True,
             check='root root' not in command,
         )
-
-
-class Etcd:
-    def __init__(self):
-        self.dir = tempfile.TemporaryDirectory(prefix='claviger-etcd-')
-        self.url = 'http://127.0.0.1:%d' % claviger.free_port()
-        peer = 'http://127.0.0.1:%d' % claviger.free_port()
-        self.process = subprocess.Popen(
-            [
-                'etcd',
-                '--data-dir',
-                self.dir.name,
-                '--log-level',
-                'error',
-                '--logger',
-                'zap',
-                '--listen-client-urls',
-                self.url,
-                '--advertise-client-urls',
-                self.url,
-                '--listen-peer-urls',
-                peer,
-                '--initial-advertise-peer-urls',
-                peer,
-                '--initial-cluster',
-                'default=' + peer,
-            ],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-        )
-        # a test that ends by an exception must not leave it: prove would wait
-        atexit.register(self.process.kill)
-        if not claviger.wait_until(
-            lambda: subprocess.run(
-                ['etcdctl', '--endpoints', self.url, 'get', 'x'],
-                env=dict(os.environ, ETCDCTL_API='3'),
-                capture_output=True,
-            ).returncode
-            == 0,
-            120,
-        ):
-            raise RuntimeError('etcd does not serve')
-
-    def stop(self):
-        self.process.terminate()
-        self.process.wait(120)
 
 
 def all_operations(name, url, ca=None):
@@ -302,7 +255,7 @@ TAP.equal(
     'the benchmarks over TLS leave 100 keys in the store',
 )
 
-etcd = Etcd()
+etcd = Etcd().start(120)
 set_up(etcd.url)
 all_operations('etcd', etcd.url)
 etcd.stop()
