@@ -117,7 +117,7 @@ def replace(member):
         member.wipe()
         for other in cluster:
             other.call('Maintenance/Defragment')
-        member._id = (
+        member.id = (
             cluster.leader()
             .call('Cluster/MemberAdd', peerURLs=[member.peer_url])
             .member.ID

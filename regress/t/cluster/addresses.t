@@ -144,7 +144,7 @@ def announce(cluster, host, san, *args):
     member = cluster.new_member()
     place(member, host, san, *args)
     member.initial_state = 'existing'
-    member._id = (
+    member.id = (
         cluster.leader()
         .call('Cluster/MemberAdd', peerURLs=[member.peer_url], isLearner=True)
         .member.ID

@@ -169,7 +169,7 @@ def test_life_of_a_cluster():
 
     m4 = cluster.new_member()
     m4.initial_state = 'existing'
-    cluster._change(
+    cluster.change_membership(
         None,
         'Cluster/MemberAdd',
         peerURLs=['http://%s:%d' % (host(m4), m4.peer_port)],

@@ -87,7 +87,7 @@ def add(cluster, *options):
         '--peer-urls=' + member.peer_url,
         *options,
     )
-    member._id, member.initial_cluster, member.initial_state = (
+    member.id, member.initial_cluster, member.initial_state = (
         int(found[1], 16),
         found[2],
         found[3],

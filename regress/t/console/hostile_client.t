@@ -43,8 +43,8 @@ def exchange(client, *messages):
     """The first bytes of the answers by type; or the SQLSTATE; or 'closed'."""
     try:
         for message in messages + (SYNC,):
-            client._send(*message)
-        return {kind: body[:100] for kind, body in client._answers()}
+            client.send_message(*message)
+        return {kind: body[:100] for kind, body in client.read_messages()}
     except console.Refused as refused:
         return refused.code
     except OSError:

@@ -338,7 +338,7 @@ def _add_member(trial, via):
         lambda: via.call('Cluster/MemberAdd', peerURLs=[new.peer_url]),
         'already exists',
     )
-    (new._id,) = (
+    (new.id,) = (
         m.ID
         for m in via.call('Cluster/MemberList').members
         if new.peer_url in m.peerURLs

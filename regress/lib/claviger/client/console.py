@@ -187,19 +187,19 @@ class Client:
         self.socket.sendall(struct.pack('!I', len(body) + 4) + body)
         self.notices = []
         self.pid = None
-        for kind, body in self._answers():
+        for kind, body in self.read_messages():
             if kind == b'R' and body[3] == 3:
-                self._send(b'p', (password or user).encode() + b'\0')
+                self.send_message(b'p', (password or user).encode() + b'\0')
             elif kind == b'K':
                 (self.pid,) = struct.unpack_from('!i', body)
                 self.cancel_request = (
                     struct.pack('!IHH', 8 + len(body), 1234, 5678) + body
                 )
 
-    def _send(self, kind, body):
+    def send_message(self, kind, body):
         self.socket.sendall(kind + struct.pack('!I', len(body) + 4) + body)
 
-    def _answers(self):
+    def read_messages(self):
         """The messages up to ReadyForQuery.  The first error is raised after
         it, or at the end of the connection."""
         error = None
@@ -225,12 +225,12 @@ class Client:
 
     def send(self, statement):
         """Without waiting for the answer."""
-        self._send(b'Q', statement.encode() + b'\0')
+        self.send_message(b'Q', statement.encode() + b'\0')
 
     def rows(self):
         """The rows that the server sends, as lists of texts."""
         found = []
-        for kind, body in self._answers():
+        for kind, body in self.read_messages():
             if kind != b'D':
                 continue
             at, row = 2, []

@@ -225,7 +225,7 @@ class Cluster:
 
     # ---- membership and leadership ----
 
-    def _change(self, via, method, **fields):
+    def change_membership(self, via, method, **fields):
         """Repeats the call while it gets one of the refusals that pass by
         themselves."""
 
@@ -246,7 +246,7 @@ class Cluster:
         """Announce a new member.  Its start() joins the cluster."""
         member = self.new_member(args, env)
         member.initial_state = 'existing'
-        member._id = self._change(
+        member.id = self.change_membership(
             via,
             'Cluster/MemberAdd',
             peerURLs=[member.peer_url],
@@ -256,11 +256,11 @@ class Cluster:
         return member
 
     def promote(self, member, via=None):
-        self._change(via, 'Cluster/MemberPromote', ID=member.id)
+        self.change_membership(via, 'Cluster/MemberPromote', ID=member.id)
 
     def remove(self, member, via=None):
         """The processes of the member are left to end by themselves."""
-        self._change(via, 'Cluster/MemberRemove', ID=member.id)
+        self.change_membership(via, 'Cluster/MemberRemove', ID=member.id)
         self.members.remove(member)
 
     def move_leader(self, member):

@@ -501,6 +501,11 @@ class Server(Calls):
             wait_for(self.status, 'the id of ' + self.name)
         return self._id
 
+    @id.setter
+    def id(self, member_id):
+        """For a test that announces a member without cluster.add()."""
+        self._id = member_id
+
     # ---- snapshots ----
 
     def snapshot(self, token):
