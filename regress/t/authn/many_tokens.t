@@ -73,7 +73,7 @@ def test(name, provider):
             range(NTOKENS),
             lambda i: Call(
                 connection,
-                'etcdserverpb.Auth/Authenticate',
+                'Auth/Authenticate',
                 name='u%d' % (i % NUSERS),
                 password='pw',
             ),

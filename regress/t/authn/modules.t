@@ -83,9 +83,7 @@ def processes_of(server, module):
 def begin_put(server, token):
     """Returns the call when its backend has passed the token to the
     authenticator."""
-    call = Call(
-        Connection(server.port), 'etcdserverpb.KV/Put', token, key=b'a1'
-    )
+    call = Call(Connection(server.port), 'KV/Put', token, key=b'a1')
     catch_up(call.connection)
     return call
 
@@ -597,9 +595,7 @@ def reload_during_check():
     has_reply = lambda: not os.path.exists(armed) and claviger.is_stopped(
         backend
     )
-    call = Call(
-        connection, 'etcdserverpb.KV/Range', 'naughty-token-of-eve', key=b'ak'
-    )
+    call = Call(connection, 'KV/Range', 'naughty-token-of-eve', key=b'ak')
     # the first reply only says that the token needs a module
     assert wait_until(has_reply)
     points.arm(*stop, backend)

@@ -87,7 +87,7 @@ def is_served(server, token, serializable=False):
     with contextlib.closing(Connection(server.port)) as connection:
         call = Call(
             connection,
-            'etcdserverpb.KV/Range',
+            'KV/Range',
             token,
             key=b'a',
             serializable=serializable,
@@ -96,7 +96,7 @@ def is_served(server, token, serializable=False):
             # a follower asks the leader before it serves a read, and also
             # before it refuses one
             with contextlib.suppress(Failed):
-                Call(connection, 'etcdserverpb.KV/Range', key=b'a').next()
+                Call(connection, 'KV/Range', key=b'a').next()
         catch_up(connection)
         return bool(call.data)
 
@@ -494,9 +494,7 @@ def check_jwt():
     half = sign(claims, 4000)
     pid = authenticator(server)
     points.arm('tokencache-writing', 'stop')
-    first = Call(
-        Connection(server.port), 'etcdserverpb.KV/Range', half, key=b'a'
-    )
+    first = Call(Connection(server.port), 'KV/Range', half, key=b'a')
     is_writing = wait_until(lambda: claviger.is_stopped(pid))
     catch_up(first.connection)
     TAP.ok(
@@ -616,7 +614,7 @@ def check_doubt():
     late, token = Connection(server.port), token_of(
         server, 'rejected', 'rejected'
     )
-    Call(late, 'etcdserverpb.KV/Put', token, key=b'a').next()
+    Call(late, 'KV/Put', token, key=b'a').next()
     with stopped(server):
         root.call('Auth/UserGrantRole', user='promoted', role='barred')
         secret = root.put(b'a', b'secret').header.revision
@@ -628,7 +626,7 @@ def check_doubt():
         reload(server)
         stream = Call(
             late,
-            'etcdserverpb.Watch/Watch',
+            'Watch/Watch',
             token,
             create_request=dict(key=b'a'),
         )

@@ -278,16 +278,14 @@ def test_denied_keepalive():
     connection = Connection(server.port)
     Call(
         connection,
-        'etcdserverpb.Auth/UserAdd',
+        'Auth/UserAdd',
         root,
         name='holder',
         password='secret',
     ).next()
     for lease in 1, 2:
-        Call(
-            connection, 'etcdserverpb.Lease/LeaseGrant', root, ID=lease, TTL=600
-        ).next()
-    Call(connection, 'etcdserverpb.KV/Put', root, key=b'k', lease=2).next()
+        Call(connection, 'Lease/LeaseGrant', root, ID=lease, TTL=600).next()
+    Call(connection, 'KV/Put', root, key=b'k', lease=2).next()
     gateway = http.client.HTTPConnection('127.0.0.1', server.port, timeout=60)
     gateway.request(
         'POST',
@@ -316,13 +314,9 @@ def test_keepalive():
             'audit_log only=%s file=%s' % (only, path(only)), '--audit-required'
         )
         connection = Connection(server.port)
-        Call(
-            connection, 'etcdserverpb.Lease/LeaseGrant', token, ID=1, TTL=600
-        ).next()
+        Call(connection, 'Lease/LeaseGrant', token, ID=1, TTL=600).next()
         for _ in range(20):
-            Call(
-                connection, 'etcdserverpb.Lease/LeaseKeepAlive', token, ID=1
-            ).next()
+            Call(connection, 'Lease/LeaseKeepAlive', token, ID=1).next()
         TAP.equal(
             [
                 event['class']

@@ -161,7 +161,7 @@ def test_each_kind():
     Call(
         connection, 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255
     ).next()
-    Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
+    Call(connection, 'KV/Range', token, key=b'k').next()
     TAP.equal(
         effect()['operations'][0],
         {'op': 'put', 'key': 'lock/ff'},
@@ -248,7 +248,7 @@ def test_client_leaves():
     for is_taken in True, False:
         connection = Connection(server.port)
         revision = (
-            Call(connection, 'etcdserverpb.KV/Put', token, key=b'victim')
+            Call(connection, 'KV/Put', token, key=b'victim')
             .next()
             .header.revision
         )
@@ -259,7 +259,7 @@ def test_client_leaves():
             assert wait_until(is_stopped)
         write = Call(
             connection,
-            'etcdserverpb.KV/Txn',
+            'KV/Txn',
             token,
             success=[delete(b'victim')],
             failure=[put(b'other')],
@@ -268,7 +268,7 @@ def test_client_leaves():
         # the write is submitted before a later read is answered
         Call(
             connection,
-            'etcdserverpb.KV/Range',
+            'KV/Range',
             token,
             key=b'absent',
             serializable=True,
@@ -311,7 +311,7 @@ def evict_writer(key):
     catch_up(connection)
     backend = claviger.backend_of(server, connection.socket)
     open(HOLD, 'w').close()
-    Call(connection, 'etcdserverpb.KV/Txn', None, success=[put(key.encode())])
+    Call(connection, 'KV/Txn', None, success=[put(key.encode())])
     assert wait_until(lambda: claviger.is_stopped(worker))
     trigger = '%s.end.%d' % (HOLD, backend)
     open(trigger, 'w').close()

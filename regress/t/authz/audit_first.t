@@ -195,7 +195,7 @@ def test_failing():
         assert error_of_call(
             Call(
                 connection,
-                'etcdserverpb.KV/Txn',
+                'KV/Txn',
                 token,
                 compare=[dict(key=b'k', target='VALUE', value=b'secret')],
                 success=[dict(request_range=dict(key=b'k'))],
@@ -271,7 +271,7 @@ def test_canceled_lock():
     )
     watch = Call(
         connection,
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         token,
         create_request=dict(key=b'vote/2'),
     )
@@ -335,7 +335,7 @@ def test_predicted_branch():
     with stopped(module()):
         txn = Call(
             connection,
-            'etcdserverpb.KV/Txn',
+            'KV/Txn',
             token,
             compare=[dict(key=b'k', target='VALUE', value=b'secret')],
             success=[dict(request_put=dict(key=b'x'))],

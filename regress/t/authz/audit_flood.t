@@ -52,7 +52,7 @@ def calls(path, token, n=N, **fields):
 def messages():
     stream = Call(
         Connection(server.port),
-        'etcdserverpb.Lease/LeaseKeepAlive',
+        'Lease/LeaseKeepAlive',
         token,
         ID=1,
     )

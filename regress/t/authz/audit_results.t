@@ -72,10 +72,10 @@ class Audited:
         self.root.call('Auth/UserGrantRole', user=name, role='root')
         token = claviger.token_of(self.server, name, name)
         connection = Connection(self.server.port)
-        Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
+        Call(connection, 'KV/Range', token, key=b'k').next()
         pid = claviger.backend_of(self.server, connection.socket)
         began = time.monotonic()
-        Call(connection, 'etcdserverpb.KV/Put', token, key=name.encode()).next()
+        Call(connection, 'KV/Put', token, key=name.encode()).next()
         os.kill(pid, signal.SIGSTOP)
         if time.monotonic() - began < PROMPT_SECONDS:
             return name, connection, pid

@@ -98,19 +98,19 @@ TAP.equal(
 )
 
 connection = Connection(server.port, certificate(0x5678))
-Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+Call(connection, 'KV/Range', key=b'k').next()
 backend = claviger.backend_of(server, connection.socket)
 os.kill(module, signal.SIGSTOP)
 wait_for_state(module, 'T')
 # the event of a canceled request stays in the queue
 for _ in range(MAX_EVENTS // 100):
     calls = [
-        Call(connection, 'etcdserverpb.KV/Range', key=b'k', serializable=True)
+        Call(connection, 'KV/Range', key=b'k', serializable=True)
         for _ in range(100)
     ]
     catch_up(connection)
     connection.send(b''.join(frame(RST, 0, call.id, CANCEL) for call in calls))
-throttled = Call(connection, 'etcdserverpb.KV/Put', key=b'throttled')
+throttled = Call(connection, 'KV/Put', key=b'throttled')
 catch_up(connection)
 revoke_with_reply(backend, 0x5678)
 assert error_of_call(throttled)

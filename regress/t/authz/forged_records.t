@@ -38,7 +38,7 @@ def reload_rules(member, rule=''):
 
 class Backend(Connection):
     def __init__(self, member):
-        super().__init__(member.port)
+        super().__init__(member.port, timeout=60)
         self.member = member
 
     def obey(self, letter, argument=b''):

@@ -128,7 +128,7 @@ def start(*args):
     )
     cluster.enable_auth()
     for _ in range(SLOTS):
-        client = Connection(member.port)
+        client = Connection(member.port, timeout=60)
         Call(
             client,
             'KV/Put',

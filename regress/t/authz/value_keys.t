@@ -205,13 +205,13 @@ def test_changing_epochs():
             calls += [
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.Auth/RoleAdd',
+                    'Auth/RoleAdd',
                     cluster.token,
                     name='%d.%d' % (turn, i),
                 ),
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.KV/Txn',
+                    'KV/Txn',
                     cluster.token,
                     success=put_and_get,
                 ),
@@ -339,7 +339,7 @@ def short_stall():
     member.put('/dir/k', 'late')
     check = rawgrpc.Call(
         rawgrpc.Connection(member.port),
-        'etcdserverpb.KV/Range',
+        'KV/Range',
         'unknown',
         key=b'k',
     )

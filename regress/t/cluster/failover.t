@@ -48,7 +48,7 @@ def all_members_serve(cluster):
 
 def writes_during(cluster, key, event):
     """Clients of both followers write while something happens to the leader.
-    An error ends the test.  claviger.Writer does not serve, because a read
+    An error ends the test.  claviger.Writer is unsuitable, because a read
     follows each put."""
     leader, followers = cluster.leader(), cluster.followers()
     is_over = threading.Event()

@@ -29,7 +29,7 @@ for nrequests, nlines in (1, 1), (2, 2), (25, 10):
     connection = Connection(server.port)
     backend = claviger.backend_of(server, connection.socket)
     for _ in range(nrequests):
-        Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+        Call(connection, 'KV/Range', key=b'k').next()
     connection.close()
     assert claviger.are_gone(server, [backend])
     TAP.equal(

@@ -140,11 +140,9 @@ def test_audit():
         root = login(server, 'root', 'pw')
         root.call(
             'KV/Compact',
-            revision=root.call('KV/Put', key=b'/registry/a').header.revision,
+            revision=root.put(b'/registry/a').header.revision,
         )
-        assert claviger.error_of(
-            lambda: connect(server).call('KV/Put', key=b'/registry/a')
-        )
+        assert claviger.error_of(lambda: connect(server).put(b'/registry/a'))
         save(server, 'root:pw')
         root.call('Auth/RoleAdd', name=name)
         want = {'Auth/Authenticate', 'Maintenance/Snapshot', 'Auth/RoleAdd'}

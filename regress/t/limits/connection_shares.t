@@ -57,7 +57,7 @@ def log_in(connection, name):
     return (
         rawgrpc.Call(
             connection,
-            'etcdserverpb.Auth/Authenticate',
+            'Auth/Authenticate',
             name=name,
             password='p',
         )
@@ -74,9 +74,7 @@ def error_of(call):
 
 
 def read(connection, token):
-    return error_of(
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', token, key=b'a')
-    )
+    return error_of(rawgrpc.Call(connection, 'KV/Range', token, key=b'a'))
 
 
 def watch(connection, token):
@@ -84,7 +82,7 @@ def watch(connection, token):
     return error_of(
         rawgrpc.Call(
             connection,
-            'etcdserverpb.Watch/Watch',
+            'Watch/Watch',
             token,
             create_request={'key': b'a'},
         )

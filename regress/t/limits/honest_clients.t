@@ -122,16 +122,14 @@ def test_paused_watcher():
     server = claviger.Server(['--client-send-timeout=1s']).start()
     watch = rawgrpc.Call(
         rawgrpc.Connection(server.port),
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         create_request={'key': b'a'},
     )
     watch.next()
     client = claviger.Client(server)
     for _ in range(3):
         client.put(b'a', bytes(1 << 20))
-    read = rawgrpc.Call(
-        rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', key=b'a'
-    )
+    read = rawgrpc.Call(rawgrpc.Connection(server.port), 'KV/Range', key=b'a')
     TAP.ok(
         is_logged(server, 'client_send_timeout'),
         'client_send_timeout still applies to an unread response',

@@ -164,7 +164,7 @@ def watch_streams(client, n):
 def ping(server, seconds):
     watch = rawgrpc.Call(
         rawgrpc.Connection(server.port),
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         create_request={'key': b'k'},
     )
     watch.next()
@@ -275,9 +275,7 @@ def slow_snapshot_beside_compactions(server, client):
 @case('client_send_timeout', waits=True)
 def range_unread_for_40_s(server, client):
     client.fill(10, MB)
-    call = rawgrpc.Call(
-        rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', **ALL
-    )
+    call = rawgrpc.Call(rawgrpc.Connection(server.port), 'KV/Range', **ALL)
     time.sleep(40)
     call.next()
 
@@ -350,7 +348,7 @@ def connections_500_at_once(server, client):
     client.log_in()
     connections = [rawgrpc.Connection(server.port) for _ in range(500)]
     for call in [
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Put', client.token, key=b'k')
+        rawgrpc.Call(connection, 'KV/Put', client.token, key=b'k')
         for connection in connections
     ]:
         call.next()

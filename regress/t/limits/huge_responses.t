@@ -104,9 +104,7 @@ def with_little_memory(server):
     )
     # without authentication, each address is an account
     hog = rawgrpc.Connection(server.port, source='127.0.0.9')
-    rawgrpc.Call(
-        hog, 'etcdserverpb.KV/Range', is_stalled=True, limit=450, **ALL
-    ).wait_for(1)
+    rawgrpc.Call(hog, 'KV/Range', is_stalled=True, limit=450, **ALL).wait_for(1)
     TAP.equal(
         len(server.call('KV/Range', limit=300, **ALL).kvs),
         300,

@@ -89,9 +89,7 @@ def outcome(connection, token=None, **fields):
     """'OK', or the text of the error of a Range."""
     try:
         return (
-            rawgrpc.Call(
-                connection, 'etcdserverpb.KV/Range', token, **fields
-            ).next()
+            rawgrpc.Call(connection, 'KV/Range', token, **fields).next()
             and 'OK'
         )
     except rawgrpc.Failed as failure:
@@ -139,12 +137,12 @@ def connections_then_data():
     while error is None and len(held) < 100:
         held.append(rawgrpc.Connection(SERVER.port))
         try:
-            rawgrpc.Call(held[-1], 'etcdserverpb.KV/Range', key=b'k').next()
+            rawgrpc.Call(held[-1], 'KV/Range', key=b'k').next()
             if len(held) % 5 == 0:
                 watches.append(
                     rawgrpc.Call(
                         held[-1],
-                        'etcdserverpb.Watch/Watch',
+                        'Watch/Watch',
                         create_request=dict(key=b'k'),
                     )
                 )
@@ -291,7 +289,7 @@ def amplified_requests():
         stream, keys = (
             rawgrpc.Call(
                 connection,
-                'etcdserverpb.KV/RangeStream',
+                'KV/RangeStream',
                 sort_target=target,
                 **big,
             ),
@@ -306,7 +304,7 @@ def amplified_requests():
         )
     watch = rawgrpc.Call(
         connection,
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         create_request=dict(prev_kv=True, **big),
     )
     watch.next()
@@ -319,9 +317,7 @@ def amplified_requests():
         'a watch stream is terminated if its events cannot fit into memory',
     )
     TAP.equal(
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k')
-        .next()
-        .count,
+        rawgrpc.Call(connection, 'KV/Range', key=b'k').next().count,
         1,
         'the connection survives a watch stream that ran out of memory',
     )
@@ -373,7 +369,7 @@ def previous_values():
     connection, events = rawgrpc.Connection(SERVER.port), []
     watch = rawgrpc.Call(
         connection,
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         create_request=dict(
             key=b'old/',
             range_end=b'old0',
@@ -398,7 +394,7 @@ def large_events():
     watches = [
         rawgrpc.Call(
             connection,
-            'etcdserverpb.Watch/Watch',
+            'Watch/Watch',
             create_request=dict(key=b'w'),
         )
         for connection in held
@@ -426,12 +422,12 @@ def large_events():
 def unread_responses():
     held = [rawgrpc.Connection(SERVER.port) for _ in range(3)]
     for connection in held:
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+        rawgrpc.Call(connection, 'KV/Range', key=b'k').next()
     for connection in held:
         for _ in range(12):
             rawgrpc.Call(
                 connection,
-                'etcdserverpb.Watch/Watch',
+                'Watch/Watch',
                 is_stalled=True,
                 create_request=dict(start_revision=1, **ALL),
             )
@@ -452,11 +448,11 @@ def unread_responses():
     ]
     position = os.path.getsize(SERVER.log)
     for connection in held:
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+        rawgrpc.Call(connection, 'KV/Range', key=b'k').next()
     for connection in held:
         rawgrpc.Call(
             connection,
-            'etcdserverpb.KV/Range',
+            'KV/Range',
             is_stalled=True,
             limit=25,
             **ALL,
@@ -510,7 +506,7 @@ def idle_probes():
         probe.ask('GET', '/livez')
     held = [rawgrpc.Connection(SERVER.port) for _ in range(9)]
     for connection in held:
-        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+        rawgrpc.Call(connection, 'KV/Range', key=b'k').next()
     TAP.equal(
         outcome(held[0], limit=45, **ALL),
         'OK',
@@ -563,7 +559,7 @@ def overtaken_request():
             with contextlib.suppress(rawgrpc.Failed):
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.KV/Range',
+                    'KV/Range',
                     token,
                     is_stalled=True,
                     limit=limit,

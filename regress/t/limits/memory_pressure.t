@@ -219,7 +219,7 @@ class Trial(claviger.Cluster):
             held.append(rawgrpc.Connection(self[0].tls_port, self.tls))
             rawgrpc.Call(
                 held[-1],
-                'etcdserverpb.Watch/Watch',
+                'Watch/Watch',
                 self.tokens[len(held) % 2],
                 create_request=dict(key=b'/w'),
             ).next()
@@ -285,7 +285,7 @@ class Trial(claviger.Cluster):
             for _ in range(20):
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.KV/Range',
+                    'KV/Range',
                     self.tokens[1],
                     is_stalled=True,
                     limit=40,
@@ -293,7 +293,7 @@ class Trial(claviger.Cluster):
                 )
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.Watch/Watch',
+                    'Watch/Watch',
                     self.tokens[1],
                     is_stalled=True,
                     create_request=dict(

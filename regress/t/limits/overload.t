@@ -115,16 +115,14 @@ class SharedServer(claviger.Server):
             token = (
                 rawgrpc.Call(
                     connection,
-                    'etcdserverpb.Auth/Authenticate',
+                    'Auth/Authenticate',
                     name=name,
                     password=PASSWORD,
                 )
                 .next()
                 .token
             )
-            rawgrpc.Call(
-                connection, 'etcdserverpb.KV/Range', token, key=b'/k'
-            ).next()
+            rawgrpc.Call(connection, 'KV/Range', token, key=b'/k').next()
         except rawgrpc.Failed:
             connection.close()
             raise
@@ -134,7 +132,7 @@ class SharedServer(claviger.Server):
         """A running watch on the key /w."""
         watch = rawgrpc.Call(
             connection or self.connect(),
-            'etcdserverpb.Watch/Watch',
+            'Watch/Watch',
             self.tokens[name],
             create_request=dict(key=b'/w'),
         )
@@ -360,7 +358,7 @@ def large_reads(mib, nvalues, njson):
                 len(
                     rawgrpc.Call(
                         connection,
-                        'etcdserverpb.KV/Range',
+                        'KV/Range',
                         server.tokens[name],
                         **ALL,
                     )
@@ -539,7 +537,7 @@ def one_large_user():
             held.append(
                 rawgrpc.Call(
                     server.connect(),
-                    'etcdserverpb.KV/Range',
+                    'KV/Range',
                     server.tokens['user0'],
                     is_stalled=True,
                     limit=20,
@@ -742,7 +740,7 @@ def read_beyond_share():
         for _ in range(server.metric('max_connections') - 3):
             server.watch('user0')
         read = rawgrpc.Call(
-            connection, 'etcdserverpb.KV/Range', server.tokens['user0'], **ALL
+            connection, 'KV/Range', server.tokens['user0'], **ALL
         )
         TAP.like(
             attempt(read.next)[0],

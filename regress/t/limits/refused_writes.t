@@ -313,7 +313,7 @@ def test_slow_reader(member):
     calls = [
         rawgrpc.Call(
             connection,
-            'etcdserverpb.KV/Txn',
+            'KV/Txn',
             token,
             is_stalled=True,
             success=[
@@ -325,9 +325,7 @@ def test_slow_reader(member):
     ]
     TAP.equal(
         rawgrpc.error_of_call(
-            rawgrpc.Call(
-                connection, 'etcdserverpb.KV/Put', token, key=b'k', lease=99
-            )
+            rawgrpc.Call(connection, 'KV/Put', token, key=b'k', lease=99)
         ),
         NO_LEASE,
         'a refusal does not wait for unread responses',
@@ -351,7 +349,7 @@ def test_slow_reader(member):
     )
     huge = rawgrpc.Call(
         connection,
-        'etcdserverpb.KV/Txn',
+        'KV/Txn',
         token,
         success=[{'request_txn': {}}]
         + [{'request_range': {'key': b'big'}}] * 60,

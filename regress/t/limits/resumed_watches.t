@@ -73,7 +73,7 @@ def resume_watch(server, revision):
     connection = rawgrpc.Connection(server.port)
     watch = rawgrpc.Call(
         connection,
-        'etcdserverpb.Watch/Watch',
+        'Watch/Watch',
         create_request=dict(key=b'/quiet', start_revision=revision),
     )
     while not watch.next().events:

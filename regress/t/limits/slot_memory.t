@@ -65,7 +65,7 @@ def log_in(connection):
     tokens.extend(
         Call(
             connection,
-            'etcdserverpb.Auth/Authenticate',
+            'Auth/Authenticate',
             name='app',
             password='pw',
         )
@@ -79,7 +79,7 @@ def watch(connection):
     for call in [
         Call(
             connection,
-            'etcdserverpb.Watch/Watch',
+            'Watch/Watch',
             create_request=dict(key=b'k'),
         )
         for _ in range(500)
@@ -89,14 +89,12 @@ def watch(connection):
 
 def use_tokens(connection):
     for token in tokens:
-        Call(connection, 'etcdserverpb.KV/Put', token, key=b'k').next()
+        Call(connection, 'KV/Put', token, key=b'k').next()
 
 
 def send_long_token(connection):
     assert (
-        error_of_call(
-            Call(connection, 'etcdserverpb.KV/Range', 'x' * 16000, key=b'k')
-        )
+        error_of_call(Call(connection, 'KV/Range', 'x' * 16000, key=b'k'))
         == 'etcdserver: invalid auth token'
     )
 
@@ -104,9 +102,7 @@ def send_long_token(connection):
 def be_denied(connection):
     for _ in range(60):
         assert (
-            error_of_call(
-                Call(connection, 'etcdserverpb.KV/Range', key=b'other')
-            )
+            error_of_call(Call(connection, 'KV/Range', key=b'other'))
             == 'etcdserver: permission denied'
         )
 

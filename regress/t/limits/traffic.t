@@ -90,7 +90,7 @@ def test_shared_connection():
     assert error_of_call(
         Call(
             connection,
-            'etcdserverpb.Auth/Authenticate',
+            'Auth/Authenticate',
             name='writer',
             password='wrong',
         )

@@ -66,7 +66,7 @@ def end_of(server):
 def check_reload_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = Connection(server.port)
+    client = Connection(server.port, timeout=60)
     child = stopped(server)
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(
@@ -85,7 +85,7 @@ def check_reload_of_backend(server, points):
 def check_stop_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = Connection(server.port)
+    client = Connection(server.port, timeout=60)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
     TAP.ok(
@@ -156,7 +156,7 @@ def check_stop_while_starting_over(server, points, signo):
     """The raft worker has died, and the postmaster is stopped while it waits
     for the backends' ends."""
     server.start()
-    client = Connection(server.port)
+    client = Connection(server.port, timeout=60)
     TAP.ok(
         Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered before the raft worker is killed',
@@ -187,7 +187,7 @@ def check_stop_while_starting_over(server, points, signo):
 def check_stopped_backend(server):
     """A backend that is stopped holds up neither a restart nor a stop."""
     server.start()
-    client = Connection(server.port)
+    client = Connection(server.port, timeout=60)
     TAP.ok(
         Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered before the raft worker is killed',
@@ -200,7 +200,7 @@ def check_stopped_backend(server):
         'the server restarts even though a backend is suspended',
     )
     client.close()
-    client = Connection(server.port)
+    client = Connection(server.port, timeout=60)
     TAP.ok(
         Call(client, 'KV/Put', key=b'k', value=b'v').wait_end(),
         'a put is answered after the restart',

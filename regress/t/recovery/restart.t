@@ -211,7 +211,7 @@ def main():
     # a backend: its own connection and nothing else
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
     other.put(b'a', b'1')
-    mine = Connection(server.port)
+    mine = Connection(server.port, timeout=60)
     TAP.ok(
         Call(mine, 'KV/Put', one.token, key=b'a', value=b'2').wait_end(),
         'a put is answered on the connection whose backend will be killed',

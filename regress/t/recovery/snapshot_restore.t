@@ -40,12 +40,9 @@ class Side:
         self.client.token = answer.token
 
     def state(self):
-        keys = self.client.call('KV/Range', key=b'\0', range_end=b'\0')
-        old = self.client.call(
-            'KV/Range',
-            key=b'\0',
-            range_end=b'\0',
-            revision=keys.header.revision - 5,
+        keys = self.client.range(b'\0', range_end=b'\0')
+        old = self.client.range(
+            b'\0', range_end=b'\0', revision=keys.header.revision - 5
         )
         users = self.client.call('Auth/UserList').users
         roles = {
@@ -84,9 +81,7 @@ class Side:
 def make_source():
     # root logs in once
     side = Side(claviger.Server(args=['--auth-token-ttl', '36000']).start())
-    put = lambda key, value, lease=0: side.client.call(
-        'KV/Put', key=key, value=value, lease=lease
-    )
+    put = lambda key, value, lease=0: side.client.put(key, value, lease=lease)
     for i in range(200):
         put(b'key%d' % (i % 50), b'value %d' % i)
     side.client.call('Lease/LeaseGrant', ID=4711, TTL=3000)
@@ -108,7 +103,7 @@ def make_source():
     side.log_in()
     for i in range(5):
         put(b'key%d' % i, b'late')
-    side.client.call('KV/DeleteRange', key=b'key7')
+    side.client.delete(b'key7')
     return side
 
 
@@ -157,11 +152,11 @@ def test_comes_back(source, path):
         'Auth/Authenticate', name='bob', password='pw'
     ).token
     TAP.equal(
-        error_of(lambda: bob.client.call('KV/Put', key=b'other')),
+        error_of(lambda: bob.put(b'other')),
         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'),
         "a restored server denies a write outside the user's permissions",
     )
-    revision = bob.client.call('KV/Put', key=b'key1').header.revision
+    revision = bob.put(b'key1').header.revision
     TAP.equal(
         revision,
         want[0] + 1,
@@ -170,12 +165,12 @@ def test_comes_back(source, path):
 
     def put_with_short_lease():
         lease = side.client.call('Lease/LeaseGrant', TTL=1).ID
-        side.client.call('KV/Put', key=b'short', lease=lease)
+        side.client.put(b'short', lease=lease)
 
     # the lease may expire before the put
     assert wait_until(lambda: error_of(put_with_short_lease) is None)
     TAP.ok(
-        wait_until(lambda: not side.client.call('KV/Range', key=b'short').kvs),
+        wait_until(lambda: not side.client.range(b'short').kvs),
         'leases expire on a restored server with authentication enabled',
     )
     side.server.kill9()
@@ -185,7 +180,7 @@ def test_comes_back(source, path):
         'Auth/Authenticate', name='bob', password='pw'
     ).token
     TAP.equal(
-        again.client.call('KV/Range', key=b'key1').kvs[0].mod_revision,
+        again.range(b'key1').kvs[0].mod_revision,
         revision,
         'a write to a restored server survives kill -9',
     )
@@ -204,7 +199,7 @@ def test_bump(source, path):
         '--initial-cluster-token',
         'another',
     )
-    now = side.client.call('KV/Range', key=b'leased')
+    now = side.client.range(b'leased')
     TAP.equal(
         now.header.revision,
         revision + 1000000,
@@ -212,11 +207,7 @@ def test_bump(source, path):
     )
     TAP.equal(now.kvs[0].value, b'x', '--bump-revision preserves the keys')
     TAP.equal(
-        error_of(
-            lambda: side.client.call(
-                'KV/Range', key=b'leased', revision=revision
-            )
-        ),
+        error_of(lambda: side.client.range(b'leased', revision=revision)),
         COMPACTED,
         '--mark-compacted makes earlier revisions unreadable',
     )

@@ -138,7 +138,7 @@ def events_at(root, first):
 
 class MixedChanges:
     """Puts, transactions, deletions and leases at etcd during a with
-    statement.  claviger.Writer does not serve, because it only puts."""
+    statement.  claviger.Writer is unsuitable, because it only puts."""
 
     def __enter__(self):
         self.is_over = threading.Event()

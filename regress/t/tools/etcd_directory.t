@@ -161,7 +161,7 @@ def test_stopped_etcd():
         'claviger --check reports the directory of a killed etcd',
     )
     root = login(old.start(), 'root', 'root-pw')
-    header = root.call('KV/Put', key=b'in etcd').header
+    header = root.put(b'in etcd').header
     # etcd 3.4 does not save its index for these
     root.call('Lease/LeaseGrant', ID=77, TTL=5000)
     root.call('Auth/RoleAdd', name='late')
@@ -191,7 +191,7 @@ def test_stopped_etcd():
         "after the import of a stopped etcd's directory",
     )
     root = login(server, 'root', 'root-pw')
-    now = root.call('KV/Put', key=b'in claviger').header
+    now = root.put(b'in claviger').header
     TAP.equal(
         (now.cluster_id, now.member_id),
         (header.cluster_id, header.member_id),
@@ -227,7 +227,7 @@ def test_stopped_etcd():
     )
 
     os.remove(old.data + '/proxy')
-    login(old.start(), 'root', 'root-pw').call('KV/Put', key=b'again in etcd')
+    login(old.start(), 'root', 'root-pw').put(b'again in etcd')
     stop_etcd(old)
     keys = lambda: [
         kv.key
@@ -285,7 +285,7 @@ def test_unapplied_entries():
         ('root', 'Auth/UserDelete', dict(name='bob')),
         ('root', 'Auth/AuthDisable', {}),
     ):
-        login(old.start(), 'root', 'root-pw').call('KV/Put', key=b'k')
+        login(old.start(), 'root', 'root-pw').put(b'k')
         stop_etcd(old)
         copy = new_path()
         os.makedirs(copy + '/member/snap')
@@ -323,7 +323,7 @@ def test_unapplied_entries():
         'did not stop cleanly',
         'a leftover temporary WAL file is treated as a sign of a crash',
     )
-    connect(old.start()).call('KV/Put', key=b'k')
+    connect(old.start()).put(b'k')
     stop_etcd(old)
     TAP.equal(
         check(old.data)[0],
@@ -628,7 +628,7 @@ def test_member_of_etcd():
     server = server_on(cluster[0].data, '--force-new-cluster').start()
     TAP.equal(
         (
-            connect(server).call('KV/Range', key=b'k').count,
+            connect(server).range(b'k').count,
             len(connect(server).call('Cluster/MemberList').members),
         ),
         (1, 1),

@@ -75,7 +75,7 @@ def etcd_directory():
 
 def test_first_start():
     server = server_on(new_path()).start()
-    connect(server).call('KV/Put', key=b'k')
+    connect(server).put(b'k')
     server.kill9()
     TAP.ok(
         not etcd_starts(server.data),
@@ -88,7 +88,7 @@ def test_first_start():
     )
     subprocess.run(['rm', '-rf', server.data + '/member'], check=True)
     TAP.equal(
-        connect(server.start()).call('KV/Range', key=b'k').count,
+        connect(server.start()).range(b'k').count,
         1,
         'the server starts without the guard, as 3.0.0 leaves it',
     )

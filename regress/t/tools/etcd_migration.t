@@ -148,7 +148,7 @@ def test_directory():
     root = connect(old)
     for lease in 7, 8:
         root.call('Lease/LeaseGrant', ID=lease, TTL=5000)
-        root.call('KV/Put', key=b'l/%d' % lease, lease=lease)
+        root.put(b'l/%d' % lease, lease=lease)
     root.call('Lease/LeaseRevoke', ID=7)
     text = refusal(data)
     TAP.ok(
@@ -235,9 +235,7 @@ def test_tree(server):
         )
     new = start_etcd(save(server))
     for side in root, connect(new):
-        revision = side.call(
-            'KV/DeleteRange', key=b'001', range_end=b'991'
-        ).header.revision
+        revision = side.delete(b'001', range_end=b'991').header.revision
         side.call('KV/Compact', revision=revision, physical=True)
     compare(
         TAP,

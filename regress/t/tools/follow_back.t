@@ -213,7 +213,7 @@ def test_cluster():
     )
     root.token = token
     TAP.like(
-        claviger.text_of(lambda: root.call('KV/Range', key=b'k', timeout=20)),
+        claviger.text_of(lambda: root.range(b'k', timeout=20)),
         'invalid auth token',
         "etcd rejects Claviger's token instead of waiting for its index, so the client logs in again",
     )

@@ -378,7 +378,7 @@ def test_switch():
 
 def test_without_authentication():
     source, target = migration.new_etcd().start(), claviger.Server().start()
-    migration.connect(source).call('KV/Put', key=b'a')
+    migration.connect(source).put(b'a')
     migration.connect(source).call(
         'Auth/UserAdd', name='anybody', password='pw'
     )

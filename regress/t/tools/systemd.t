@@ -135,7 +135,7 @@ own = [p.pid for p in claviger.processes(server) if p.pid != backend]
 for pid in own:
     os.kill(pid, signal.SIGTERM)
 client = claviger.Client(server)
-client.call('KV/Put', key=b'a', value=b'b')
+client.put(b'a', b'b')
 TAP.ok(
     set(own) <= {p.pid for p in claviger.processes(server)},
     'the raft worker and the auxiliary processes ignore a direct SIGTERM',
@@ -167,7 +167,7 @@ if seccomp.is_possible():
     )
     client = claviger.Client(server)
     lease = client.call('Lease/LeaseGrant', TTL=100).ID
-    client.call('KV/Put', key=b'a', value=b'b', lease=lease)
+    client.put(b'a', b'b', lease=lease)
     client.call('Maintenance/Defragment')
     TAP.ok(
         client.stream('Maintenance/Snapshot'),
@@ -179,7 +179,7 @@ if seccomp.is_possible():
     client.token = client.call(
         'Auth/Authenticate', name='root', password='x'
     ).token
-    answer = client.call('KV/Range', key=b'a')
+    answer = client.range(b'a')
     TAP.equal(
         answer.kvs[0].value,
         b'b',

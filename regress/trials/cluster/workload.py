@@ -9,7 +9,7 @@ just then.
 Further clients put through etcd's Go client, which has all endpoints, short
 deadlines, and its own rules for repeating a call.
 
-claviger.Writer does not serve, because the checker needs the begin, the end and
+claviger.Writer is unsuitable, because the checker needs the begin, the end and
 the result of every read and change.
 """
 

@@ -138,7 +138,7 @@ def login(server, user, password):
 
 def history(root):
     """The keys at each revision that can be read, and the events between them."""
-    last = root.call('KV/Range', key=b'a').header.revision
+    last = root.range(b'a').header.revision
     states = {}
     try:
         for revision in range(last, 0, -1):
@@ -204,7 +204,7 @@ def view(server, passwords):
         'leases': leases(root),
         'users and roles': accounts(root),
         'without a login': claviger.error_of(
-            lambda: connect(server).call('KV/Range', key=b'a')
+            lambda: connect(server).range(b'a')
         ),
         'logins and permissions': {
             (user, typed): permissions(login(server, user, typed))

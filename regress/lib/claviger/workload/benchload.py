@@ -12,7 +12,7 @@ from claviger import wait_until
 
 class BenchLoad:
     """clav_bench until end(); it exits with 1 if one request failed.
-    claviger.Writer does not serve, because this load also reads, and has several
+    claviger.Writer is unsuitable, because this load also reads, and has several
     streams on each connection."""
 
     def __init__(

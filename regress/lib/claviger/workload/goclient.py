@@ -124,7 +124,7 @@ class RootClient:
 
 class Load:
     """Each writer counts in a key of its own, with one put at a time.
-    claviger.Writer does not serve, because the retries and the failover of
+    claviger.Writer is unsuitable, because the retries and the failover of
     etcd's Go client are under test."""
 
     def __init__(self, endpoints, password, writers, **env):

@@ -1,6 +1,6 @@
 """Work with leases that can be checked after a crash: somebody who grants them,
 hangs keys on them, renews and revokes, and notes what was acknowledged.
-claviger.Writer does not serve, because it knows nothing of leases."""
+claviger.Writer is unsuitable, because it knows nothing of leases."""
 
 import collections
 import random
@@ -46,9 +46,7 @@ class User(threading.Thread):
             self.puts.append(
                 (
                     key,
-                    self.client.call(
-                        'KV/Put', key=key, value=b'v', lease=lease
-                    ).header.revision,
+                    self.client.put(key, b'v', lease=lease).header.revision,
                 )
             )
             self.leases[lease][2].add(key)
@@ -92,7 +90,7 @@ def state_of(client):
         seen[lease] = time.time()
         if answer.TTL >= 0:
             leases[lease] = (answer.TTL, answer.grantedTTL, set(answer.keys))
-    kvs = client.call('KV/Range', key=b'k/', range_end=b'k0').kvs
+    kvs = client.range(b'k/', range_end=b'k0').kvs
     return leases, {kv.key: kv.lease for kv in kvs}, seen
 
 
