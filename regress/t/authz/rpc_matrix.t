@@ -16,7 +16,7 @@ import grpc
 import claviger
 from claviger import authpb, pb, protos
 from claviger.client import console, jsonclient
-from claviger.client.rpc import RPCS
+from claviger.client.rpc import RPCS, rpc_of
 
 TAP = claviger.Tap()
 
@@ -516,9 +516,7 @@ class Recorder:
 
     def __getattr__(self, name):
         attribute = getattr(self.client, name)
-        if name == 'channel':
-            self.paths.append('grpc.health.v1.Health/Watch')
-        if name not in ('call', 'stream', 'first'):
+        if name not in ('call', 'stream', 'first', 'stub'):
             return attribute
 
         def record(method, *rest, **fields):

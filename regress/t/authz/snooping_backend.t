@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # check-long: no asan
-# check-long: no tsan
 """A backend that an attacker has taken over looks for marked values in all its
 memory (regress/lib/evil/snoop.c).
 

@@ -148,9 +148,7 @@ def test_comes_back(source, path):
         side.hashes(), hashes, 'a restored server has the same Hash and HashKV'
     )
     bob = claviger.Client(side.server)
-    bob.token = bob.client.call(
-        'Auth/Authenticate', name='bob', password='pw'
-    ).token
+    bob.token = bob.call('Auth/Authenticate', name='bob', password='pw').token
     TAP.equal(
         error_of(lambda: bob.put(b'other')),
         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'),
@@ -176,7 +174,7 @@ def test_comes_back(source, path):
     side.server.kill9()
     side.server.start()
     again = claviger.Client(side.server)
-    again.token = again.client.call(
+    again.token = again.call(
         'Auth/Authenticate', name='bob', password='pw'
     ).token
     TAP.equal(
@@ -213,7 +211,7 @@ def test_bump(source, path):
     )
     TAP.ok(
         now.header.cluster_id
-        != source.call('Maintenance/Status').header.cluster_id,
+        != source.client.call('Maintenance/Status').header.cluster_id,
         'another cluster token gives the restored server another cluster ID',
     )
     side.server.stop()
@@ -427,7 +425,7 @@ def test_in_place(source, path):
     with open(server.data + '/claviger.conf', 'a') as file:
         file.write('raft_log_segment_bytes = 1048576; log_level = "fatal";')
     server.args.append('--log-level=info')
-    Side(server.start()).call('KV/Put', key=b'precious')
+    server.start().put(b'precious')
     TAP.like(
         restore('--replace')[1],
         'is in use',

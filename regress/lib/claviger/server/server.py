@@ -62,19 +62,21 @@ class Server(Calls):
     and .env take effect at the next start.  A flag in .args replaces the same
     flag of an option.  The options, and the attributes that they add:
 
-    console=True      the SQL console, on .console_port and on the Unix socket .socket_path
-    web=True          the web console, on .web_port and at .web_url
-    metrics=True      a listener for metrics and probes, at .metrics_url
-    audit=True        the module audit_log, which writes the file .audit_path.  Instead of True, a string gives further
-                      options of the module.
-    tls=AUTHORITY     a second listener for clients, on .tls_port and at .tls_url.  It uses the certificate "server"
-                      of this certs.Authority, which must have been issued.
-    scheme='https'    TLS on the first listener, with the files that args names
-    clock=SECONDS     a clock that is so far ahead; see set_clock()
-    points=[...]      (point, action) pairs that the test can arm through .points, a Points.  A server with
-                      injection points has no sandbox.
-    program=PATH      another program than the server of this build
-    defaults=[...]    the flags that replace MEMBER_DEFAULTS
+    console=True    the SQL console, on .console_port and on the Unix socket
+                    .socket_path
+    web=True        the web console, on .web_port and at .web_url
+    metrics=True    a listener for metrics and probes, at .metrics_url
+    audit=True      the module audit_log, which writes the file .audit_path.
+                    A string instead of True gives further options for it.
+    tls=AUTHORITY   a second listener for clients, on .tls_port and at .tls_url;
+                    see tls_client().  This certs.Authority must have issued a
+                    certificate named "server".
+    scheme='https'  TLS on the first listener, with the files that args names
+    clock=SECONDS   a clock that is so far ahead; see set_clock()
+    points=[...]    (point, action) pairs that the test can arm through .points,
+                    a Points.  A server with injection points has no sandbox.
+    program=PATH    another program than the server of this build
+    defaults=[...]  the flags that replace MEMBER_DEFAULTS
 
     Only a Cluster passes `cluster` and `name`.
     """
@@ -149,6 +151,8 @@ class Server(Calls):
         if clock is not None:
             self.set_clock(clock)
         if points:
+            # the points would silently replace the variable
+            assert 'CLAVIGER_INJECT' not in (env or {})
             self.points = Points(points)
             self.env.update(self.points.env())
         _servers.append(self)
@@ -223,7 +227,10 @@ class Server(Calls):
         """The command line of the next start."""
         flags = {flag.split('=')[0]: flag for flag in self.flags()}
         for arg in self.args:
-            flags.pop(arg.split('=')[0], None)
+            replaced = flags.pop(arg.split('=')[0], '')
+            assert 'audit_log' not in replaced, (
+                arg + ' would undo the option audit'
+            )
         return [*self.prefix, self.program(), *flags.values(), *self.args]
 
     def launch(self):

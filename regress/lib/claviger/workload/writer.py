@@ -1,5 +1,6 @@
 """Puts in the background, and the check that none of them is lost."""
 
+import collections
 import http.client
 import itertools
 import threading
@@ -80,6 +81,14 @@ class Writer:
         ]
         for thread in self._threads:
             thread.start()
+
+    def __repr__(self):
+        """A failed check of the writer shows this."""
+        errors = collections.Counter(text for _, text in list(self.errors))
+        return '<Writer: %d acknowledged, errors %r>' % (
+            len(self.acknowledged),
+            dict(errors),
+        )
 
     def __enter__(self):
         return self
