@@ -3,7 +3,7 @@
 later, and no wider than their directories.
 
 The calls were recorded from the real programs:
-`regress/t/clients/least_privilege --record` ran each on three members with the
+`least_privilege --record` in t/clients ran each on three members with the
 module audit_log, and wrote the distinct calls into regress/data/traces.  Here
 all three share a cluster.
 """

@@ -6,7 +6,7 @@ Claviger: exit status, output and error must be equal.
 The rows are in etcdctl.py; all commands and options that etcdctl's help names
 must have one.  doc/etcdctl.md is made from them:
 
-    regress/t/clients/etcdctl.t --write
+    regress/run-one regress/t/clients/etcdctl.t --write
 """
 import os
 import re
@@ -134,7 +134,7 @@ def check_rows():
         TAP.ok(
             file.read() == manual(),
             'doc/etcdctl.md is up to date',
-            'run regress/t/clients/etcdctl.t --write',
+            'run regress/run-one regress/t/clients/etcdctl.t --write',
         )
 
 

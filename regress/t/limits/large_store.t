@@ -11,7 +11,7 @@ a role, so that each checkpoint rewrites their tables.  The test prints the
 probe's longest wait and the raft worker's largest heap in each phase.  To see
 whether a pause grows with the store, compare two sizes on a quiet machine:
 
-    SCALE=8 BUILDDIR=$PWD/build-release regress/t/limits/large_store.t
+    SCALE=8 BUILDDIR=$PWD/build-release regress/run-one regress/t/limits/large_store.t
 """
 import concurrent.futures
 import contextlib

@@ -320,7 +320,7 @@ for wrong in (
     )
 
 if claviger.LONG:
-    program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
+    program = os.path.join(claviger.TOP, 'regress', 'bench', 'benchmark')
     page = os.path.join(certificates.name, 'speed.md')
     with open(program) as file:
         all_sections = file.read().count('\n@section(')

@@ -7,6 +7,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import textwrap
 import unittest.mock
 
 import claviger
@@ -239,7 +240,7 @@ def test_evidence():
     summary, kept = summary_of('crashes.t', CRASHES)
     TAP.like(
         summary,
-        r'# at .*crashes.t:9: tap.ok\(len.*\n *# from .*crashes.t:10: check\(2\)',
+        r'# at .*crashes.t:9: tap.ok\(len.*alive.\)\n *# from .*crashes.t:10: check\(2\)\n',
         'the summary shows the line of a failed check, and the call that led to it',
     )
     TAP.like(
@@ -287,7 +288,8 @@ def test_bounds():
     )
     for n in range(5):
         (source / str(n)).write_bytes(bytes(evidence.BLOCK_BYTES))
-    (parent / 'other').mkdir()
+    other = parent / '20200101-120000-backup'
+    other.mkdir()
     with unittest.mock.patch.multiple(
         evidence,
         MAX_TEST_BYTES=3 * evidence.BLOCK_BYTES,
@@ -303,9 +305,21 @@ def test_bounds():
         'the files of one test are bounded in size',
     )
     TAP.equal(
-        [path.exists() for path in [*kept, parent / 'other']],
+        [path.exists() for path in [*kept, other]],
         [False] * 3 + [True] * 4,
         'the files of the oldest failures are removed when the total is too large',
+    )
+
+
+def test_replaced_log():
+    top = pathlib.Path(tempfile.mkdtemp())
+    (top / evidence.POSITIONS).write_text('{"fifo.log": 1, "link.log": 1}')
+    os.mkfifo(top / 'fifo.log')
+    os.symlink(__file__, top / 'link.log')
+    TAP.equal(
+        evidence.show_logs(top),
+        '',
+        'a log that has become a FIFO or a link is not read',
     )
 
 
@@ -345,6 +359,36 @@ def test_hang():
         test.communicate()[0],
         r'(?s)in wait_forever\n.*server.log\n.*ready to serve.*# files: ',
         'a test that is terminated shows where it hangs, and keeps its files',
+    )
+
+
+def test_time_limit():
+    _, output = run_tests(
+        '--limit', '1', write_program('slow.t', '#!/bin/sh\nsleep 1000\n')
+    )
+    TAP.contains(
+        output.partition('\nfailed: ')[2],
+        'the time limit of 1 s was exceeded',
+        'the summary names a timeout',
+    )
+
+
+def test_relative_path():
+    write_program('here', '#!/bin/sh\n')
+    status, output = claviger.run(RUN, '--logs', 'logs', 'here', cwd=DIRECTORY)
+    TAP.ok(
+        status == 0,
+        'regress/run finds a program in the current directory',
+        output,
+    )
+
+
+def test_example():
+    readme = pathlib.Path(claviger.TOP, 'regress', 'README').read_text()
+    example = re.search(r'(?ms)^    #!.*?TAP.done\(\)\n', readme)[0]
+    _, output = run_tests(write_program('example.t', textwrap.dedent(example)))
+    TAP.contains(
+        output, '\n4 passed, 0 failed', 'the example in regress/README passes'
     )
 
 
@@ -489,8 +533,12 @@ test_failures()
 test_summary()
 test_evidence()
 test_bounds()
+test_replaced_log()
 test_conditions()
 test_hang()
+test_time_limit()
+test_relative_path()
+test_example()
 test_joined_runs()
 test_teardown()
 test_variants()
