@@ -115,9 +115,9 @@ TAP.like(
     'a second clav_restore --prefix changes nothing',
 )
 
-# Old versions of another key leave room for the deletions, and for about half
-# of the keys.
-while kv.call('Maintenance/Status').dbSizeInUse < QUOTA - 200 * NKEYS:
+# Old versions of another key leave room for about half of the keys, each of
+# which counts as 170 bytes.  Deletions count as nothing.
+while kv.call('Maintenance/Status').dbSizeInUse < QUOTA - 85 * NKEYS:
     kv.put(b'/ballast', bytes(1 << 20))
 good = delete(kv, b'/k/') - 1
 restore = "RESTORE PREFIX '/k/' TO REVISION %d" % good
