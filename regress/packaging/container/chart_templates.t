@@ -135,9 +135,7 @@ def references(tree):
     for key, value in (
         tree.items()
         if isinstance(tree, dict)
-        else enumerate(tree)
-        if isinstance(tree, list)
-        else ()
+        else (enumerate(tree) if isinstance(tree, list) else ())
     ):
         if re.fullmatch('(secret|configMap)((Key)?Ref)?', str(key)):
             yield value

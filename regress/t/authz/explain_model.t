@@ -306,9 +306,7 @@ def try_case(member, root, tokens, abac, seen):
         reason = (
             source[1]
             if source
-            else 'rbac'
-            if 'rbac is off' in said
-            else 'roles'
+            else ('rbac' if 'rbac is off' in said else 'roles')
         )
         want = [
             DENIED,

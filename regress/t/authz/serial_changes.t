@@ -183,9 +183,7 @@ def send(member, session, change):
         return (
             DONE
             if sqlstate is None
-            else REFUSED
-            if sqlstate in REFUSALS
-            else UNKNOWN
+            else (REFUSED if sqlstate in REFUSALS else UNKNOWN)
         )
     try:
         member.call('Auth/' + change.request[0], **change.request[1])

@@ -247,9 +247,9 @@ class World:
 
 def operation(access, key):
     return {
-        'request_range'
-        if access == 'READ'
-        else 'request_put': dict(key=key.encode())
+        ('request_range' if access == 'READ' else 'request_put'): dict(
+            key=key.encode()
+        )
     }
 
 

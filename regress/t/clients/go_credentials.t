@@ -92,9 +92,7 @@ class Application:
         self.awaited = (
             REQUESTS
             if not self.is_locked_out
-            else set()
-            if fails_handshake
-            else REQUESTS - {'keepalive'}
+            else (set() if fails_handshake else REQUESTS - {'keepalive'})
         )
         site.operator.put(self.credential.prefix + 'lock/0', 'held')
 

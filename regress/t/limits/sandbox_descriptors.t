@@ -257,9 +257,7 @@ def connect_to_all():
         sockets[-1].sendall(
             b'\0'
             if name == 'console'
-            else b'PRI * HTTP/2.0'
-            if name in ('client', 'tls')
-            else b'GET /'
+            else (b'PRI * HTTP/2.0' if name in ('client', 'tls') else b'GET /')
         )
     sockets.append(socket.socket(socket.AF_UNIX))
     sockets[-1].connect(path('data/.s.PGSQL.2378'))

@@ -93,9 +93,11 @@ class WebSocket:
             bytes([bit | n])
             if n < 126
             else (
-                bytes([bit | 126]) + struct.pack('>H', n)
-                if n < 65536
-                else bytes([bit | 127]) + struct.pack('>Q', n)
+                (
+                    bytes([bit | 126]) + struct.pack('>H', n)
+                    if n < 65536
+                    else bytes([bit | 127]) + struct.pack('>Q', n)
+                )
             )
         )
         if mask:
@@ -130,9 +132,7 @@ class WebSocket:
             n = (
                 struct.unpack('>H', self._read(2))[0]
                 if n == 126
-                else struct.unpack('>Q', self._read(8))[0]
-                if n == 127
-                else n
+                else (struct.unpack('>Q', self._read(8))[0] if n == 127 else n)
             )
             return first & 0xF, self._read(n)
         except (EOFError, ConnectionResetError, ssl.SSLError):

@@ -234,9 +234,9 @@ TAP.equal(
 # only the rewrite fails, because it uses up the trigger
 TRIGGER = one.dir + '/trigger'
 write(TRIGGER)
-one.env[
-    'CLAVIGER_INJECT'
-] = f'tables-sync?{TRIGGER}=error:28,keyring-before-write=error:28'
+one.env.update(
+    CLAVIGER_INJECT=f'tables-sync?{TRIGGER}=error:28,keyring-before-write=error:28'
+)
 one.start()
 TAP.equal(
     (count(one), state(one)['older_keys']),
@@ -253,9 +253,9 @@ TAP.ok(
 )
 one.stop()
 write(TRIGGER)
-one.env[
-    'CLAVIGER_INJECT'
-] = f'tables-sync?{TRIGGER}=error:28,keyring-after-write=error:5'
+one.env.update(
+    CLAVIGER_INJECT=f'tables-sync?{TRIGGER}=error:28,keyring-after-write=error:5'
+)
 one.start()
 status, text = rotate(one)
 TAP.ok(

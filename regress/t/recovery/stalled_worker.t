@@ -53,9 +53,8 @@ def stopped(results):
         server
     ) == (200, 'ok\n')
     client.close()
-    results[
-        'the server shuts down cleanly after its raft worker was replaced'
-    ] = (server.stop() == 0)
+    name = 'the server shuts down cleanly after its raft worker was replaced'
+    results[name] = server.stop() == 0
 
 
 def hanging(results):
@@ -98,9 +97,8 @@ def hanging(results):
     results['a raft worker that waits for its disk is not replaced'] = (
         raft_worker(server) == worker
     )
-    results[
-        'a write that timed out is applied when the disk responds again'
-    ] = (client.range(b'k').kvs[0].value == b'new')
+    name = 'a write that timed out is applied when the disk responds again'
+    results[name] = client.range(b'k').kvs[0].value == b'new'
     client.close()
     results['the server shuts down cleanly after its disk has hung'] = (
         server.stop() == 0
@@ -118,14 +116,14 @@ def hanging_spool(results):
     with open(hangs, 'w'):
         pass
     claviger.error_of(lambda: client.put(b'k', b'new'))
-    results[
-        'a hanging write to the archive spool is reported in the log'
-    ] = has_logged(server, 'the disk is not responding')
+    name = 'a hanging write to the archive spool is reported in the log'
+    results[name] = has_logged(server, 'the disk is not responding')
     client.close()
     server.process.kill()
-    results[
+    name = (
         'a raft worker that hangs in the spool exits when the postmaster dies'
-    ] = bool(select.select([worker], [], [], 120)[0])
+    )
+    results[name] = bool(select.select([worker], [], [], 120)[0])
     server.kill9()
 
 
@@ -142,9 +140,8 @@ def stopped_at_the_end(results):
             for thread in os.listdir('/proc/%d/task' % worker)
         )
     )
-    results[
-        'the server shuts down cleanly while its raft worker is suspended'
-    ] = (server.stop() == 0)
+    name = 'the server shuts down cleanly while its raft worker is suspended'
+    results[name] = server.stop() == 0
 
 
 def main():

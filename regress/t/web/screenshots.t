@@ -90,9 +90,7 @@ def look(name, top=None):
             suffix = (
                 '-dark'
                 if scheme == 'dark'
-                else '-narrow'
-                if width == 400
-                else ''
+                else ('-narrow' if width == 400 else '')
             )
             browser.driver.save_screenshot(
                 os.path.join(DIRECTORY, name + suffix + '.png')

@@ -228,9 +228,8 @@ class Run:
             created = [r for r in streams[0].snapshot()[0] if r.created][
                 before[0]
             ]
-            self.requests_of[
-                step.stream, created.watch_id
-            ] = step.message.create_request
+            request = step.message.create_request
+            self.requests_of[step.stream, created.watch_id] = request
             self.compacted_of[step.stream, created.watch_id] = self.compacted
             own = [r for r in streams[1].snapshot()[0] if r.created][before[1]]
             if (

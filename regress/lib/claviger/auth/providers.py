@@ -244,9 +244,10 @@ directory {path('ldap')}
             'cn=shop-admin,ou=Claviger,': f'o: corp\nmember: cn=alice,cn=Users,{DOMAIN}',
         }
         for name in 'claviger', 'alice':
-            entries[
-                f'cn={name},cn=Users,'
-            ] = f'o: corp\nsAMAccountName: {name}\nuserPassword: {PASSWORD}'
+            attributes = (
+                f'o: corp\nsAMAccountName: {name}\nuserPassword: {PASSWORD}'
+            )
+            entries[f'cn={name},cn=Users,'] = attributes
         subprocess.run(
             ['slapadd', '-f', path('slapd.conf')],
             text=True,

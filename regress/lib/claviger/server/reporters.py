@@ -78,9 +78,7 @@ def services(member, observer):
     found['/readyz'] = (
         'none'
         if not is_ready or is_shared
-        else 'partial'
-        if found['metrics'] == 'partial'
-        else 'full'
+        else ('partial' if found['metrics'] == 'partial' else 'full')
     )
     return found
 
