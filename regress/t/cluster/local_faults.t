@@ -6,7 +6,7 @@ of the cluster.
 
     local_faults.t [FAULT | TARGET | 3 | 5] ...
 
-Each fault of fault/localfaults.py strikes a follower, the leader, a minority
+Each fault of faults/localfaults.py strikes a follower, the leader, a minority
 and then a majority, while etcd's Go client makes calls: one client has the
 endpoints of the healthy members, one has those of all members, and a third
 starts during the fault.  Whatever the fault strikes, no acknowledged write is
