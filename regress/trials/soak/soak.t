@@ -34,8 +34,9 @@ from claviger.workload import goclient
 
 import series
 
-# the checks compare the last two quarters of the run
-DAYS = max(4, claviger.scaled(365))
+# The checks compare the last two quarters of each series, some of which begin
+# on the second day.  Eight days also include one round of the weekly tasks.
+DAYS = max(8, claviger.scaled(365))
 DAY_SECONDS = float(sys.argv[1]) if sys.argv[1:] else 20
 MEMORY_MIB = 464
 MEMBERS = NAMES[1:4]
