@@ -122,6 +122,19 @@ print('# calls:', calls)
 assert value(8) < 0
 '''
 
+THREAD_RAISES = '''#!/usr/bin/python3
+import queue, threading
+import claviger
+tap = claviger.Tap()
+def load():
+    return {}['key']
+thread = threading.Thread(target=%s)
+thread.start()
+thread.join()
+tap.ok(True, 'the server bears the load')
+tap.done()
+'''
+
 HANGS = '''#!/usr/bin/python3
 import signal
 import claviger
@@ -348,6 +361,21 @@ def test_conditions():
     )
 
 
+def test_thread():
+    summary, _ = summary_of('thread.t', THREAD_RAISES % 'load')
+    TAP.like(
+        summary,
+        r'(?s)thread.t", line 6, in load\n.*a thread has ended with KeyError',
+        'an exception in a thread fails the test, and the summary shows its line',
+    )
+    summary, _ = summary_of(
+        'thread.t', THREAD_RAISES % 'queue.Queue().get_nowait'
+    )
+    TAP.equal(
+        summary, '', "an exception in a library's own thread is tolerated"
+    )
+
+
 def test_hang():
     command = [RUN_ONE, '--keep', DIRECTORY, write_program('hangs.t', HANGS)]
     test = subprocess.Popen(
@@ -535,6 +563,7 @@ test_evidence()
 test_bounds()
 test_replaced_log()
 test_conditions()
+test_thread()
 test_hang()
 test_time_limit()
 test_relative_path()

@@ -7,6 +7,8 @@ import linecache
 import os
 import re
 import sys
+import threading
+import traceback
 
 from claviger.harness import evidence
 from claviger.harness.waiting import wait_until
@@ -93,8 +95,34 @@ def _exit_on_exception(kind, error, frames):
     atexit._run_exitfuncs()
 
 
+def _is_library(frame):
+    return frame.f_globals.get('__file__', '').startswith(sys.prefix + '/lib/')
+
+
+def _fail_on_thread_exception(failure):
+    """A test whose load or observer has died would pass without meaning.
+
+    The threads of libraries do not count, because some of them always end in
+    this way.  Neither does a thread that loses its server after the test.
+    """
+    frames = traceback.walk_tb(failure.exc_traceback)
+    if (
+        _is_complete
+        or not threading.main_thread().is_alive()
+        or all(_is_library(frame) for frame, _ in frames)
+    ):
+        threading.__excepthook__(failure)
+        return
+    fail(
+        ''.join(traceback.format_exception(failure.exc_value))
+        + 'a thread has ended with '
+        + failure.exc_type.__name__
+    )
+
+
 if not hasattr(sys, 'ps1'):  # not at an interactive prompt
     sys.excepthook = _exit_on_exception
+    threading.excepthook = _fail_on_thread_exception
 
 
 class Tap:
