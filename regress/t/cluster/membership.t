@@ -354,7 +354,7 @@ def test_calls_at_removed_member():
         claviger.wait_for(lambda: writer.errors, 'a put that fails', 120)
         TAP.unlike(
             writer.errors[0][1],
-            'timed out',
+            'timed out|Deadline Exceeded',
             'requests to a removed member fail without waiting for their timeout',
         )
     cluster.kill9()
