@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """A member joins a cluster, and costs the sender of its snapshot only so much."""
 import os
 import re

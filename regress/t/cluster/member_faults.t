@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: run LONG=1
 """A low quota, a failing audit or module, a full server log or missing keys on
 one member do not stop the others.
 
