@@ -4,6 +4,7 @@ PostgreSQL does not run as root: then all of it runs as the user postgres.
 Everything is on loopback, in DIR, which the test removes.
 """
 
+import contextlib
 import glob
 import json
 import os
@@ -199,6 +200,17 @@ class Member:
                     os.kill(pid, signal.SIGKILL)
                 except ProcessLookupError:
                     pass
+            self._remove_segment()
+
+    def _remove_segment(self):
+        """The System V segment of a killed PostgreSQL would stay until the
+        machine restarts.  Line 7 of postmaster.pid has its key and its id."""
+        with (
+            contextlib.suppress(OSError, IndexError),
+            open(os.path.join(self.dir, 'data', 'postmaster.pid')) as file,
+        ):
+            segment = file.readlines()[6].split()[1]
+            subprocess.run(['ipcrm', '-m', segment], capture_output=True)
 
     def log_end(self):
         with open(self.log, errors='replace') as file:
