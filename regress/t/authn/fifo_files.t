@@ -2,13 +2,13 @@
 """A JWT key and a peer certificate may come from a FIFO that an agent keeps
 filling."""
 import os
-import subprocess
 import threading
 
 import claviger
+from claviger.auth import certs
 
 TAP = claviger.Tap()
-KEY, CERT = (claviger.path(name) for name in ('key', 'cert'))
+CERT, KEY = certs.make(claviger.path('member'), '/CN=member')
 
 
 def fifo_of(path):
@@ -47,26 +47,6 @@ def check(name, args, message):
     server.kill9()
 
 
-subprocess.run(
-    [
-        'openssl',
-        'req',
-        '-x509',
-        '-newkey',
-        'ec',
-        '-pkeyopt',
-        'ec_paramgen_curve:P-256',
-        '-nodes',
-        '-subj',
-        '/CN=member',
-        '-keyout',
-        KEY,
-        '-out',
-        CERT,
-    ],
-    check=True,
-    capture_output=True,
-)
 check(
     'a JWT key',
     ['--auth-token', 'jwt,sign-method=ES256,priv-key=' + fifo_of(KEY)],

@@ -3,7 +3,6 @@
 the name in the certificate."""
 import os
 import queue
-import subprocess
 
 import etcd3
 
@@ -12,14 +11,6 @@ import claviger
 import setups
 
 TAP = claviger.Tap()
-
-
-def version(package):
-    return subprocess.run(
-        ['dpkg-query', '-W', '-f', '${Package} ${Version}', package],
-        capture_output=True,
-        text=True,
-    ).stdout
 
 
 def connect(setup, **changes):
@@ -265,7 +256,7 @@ def permissions(c, setup, s):
 
 
 def main():
-    print('# ' + version('python3-etcd3') + ', ' + version('python3-grpcio'))
+    setups.print_versions('python3-etcd3', 'python3-grpcio')
     for name in setups.SETUPS:
         setup = setups.Setup(name)
         s = name + ': '

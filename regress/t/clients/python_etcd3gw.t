@@ -1,8 +1,6 @@
 #!/usr/bin/python3
 """Debian's python3-etcd3gw (JSON over HTTP/1.1): plain, with TLS and a token,
 with TLS and the name in the certificate."""
-import subprocess
-
 from etcd3gw.client import Etcd3Client
 
 import claviger
@@ -189,12 +187,7 @@ def permissions(c, s):
 
 
 def main():
-    version = subprocess.run(
-        ['dpkg-query', '-W', '-f', '${Package} ${Version}', 'python3-etcd3gw'],
-        capture_output=True,
-        text=True,
-    ).stdout
-    print('# ' + version)
+    setups.print_versions('python3-etcd3gw')
     for name in setups.SETUPS:
         setup = setups.Setup(name)
         s = name + ': '

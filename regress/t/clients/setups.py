@@ -148,6 +148,12 @@ class Repeated:
 SETUPS = ('plain', 'password', 'certificate')
 
 
+def print_versions(*packages):
+    """Note in the test's output which versions of Debian's packages it uses."""
+    form = '# ${Package} ${Version}\n'
+    print(claviger.run('dpkg-query', '-W', '-f', form, *packages)[1], end='')
+
+
 def section(tap, name, function, *arguments, seconds=180):
     """A part of a test: what it throws, or that it hangs, is a failure of this
     part only."""

@@ -68,6 +68,24 @@ MIXES = {
         'compact': 2,
     },
 }
+# how often make_auth() chooses each call
+AUTH_WEIGHTS = {
+    'UserAdd': 9,
+    'UserGet': 8,
+    'UserList': 4,
+    'UserDelete': 3,
+    'UserChangePassword': 6,
+    'UserGrantRole': 12,
+    'UserRevokeRole': 6,
+    'RoleAdd': 6,
+    'RoleGet': 8,
+    'RoleList': 3,
+    'RoleDelete': 2,
+    'RoleGrantPermission': 20,
+    'RoleRevokePermission': 9,
+    'AuthEnable': 3,
+    'AuthDisable': 1,
+}
 
 
 def successor(prefix):
@@ -432,26 +450,7 @@ class Generator:
         """A change of users, roles or permissions, or a look at them."""
         rnd = self.rnd
         user, role = rnd.choice(USERS + ['none']), rnd.choice(ROLES + ['none'])
-        name = rnd.choices(
-            [
-                'UserAdd',
-                'UserGet',
-                'UserList',
-                'UserDelete',
-                'UserChangePassword',
-                'UserGrantRole',
-                'UserRevokeRole',
-                'RoleAdd',
-                'RoleGet',
-                'RoleList',
-                'RoleDelete',
-                'RoleGrantPermission',
-                'RoleRevokePermission',
-                'AuthEnable',
-                'AuthDisable',
-            ],
-            [9, 8, 4, 3, 6, 12, 6, 6, 8, 3, 2, 20, 9, 3, 1],
-        )[0]
+        name = rnd.choices(list(AUTH_WEIGHTS), AUTH_WEIGHTS.values())[0]
         # Claviger would revoke the user's empty leases (doc/api.md, t/298)
         if name == 'UserDelete' and user in self.granters:
             user = 'never'

@@ -267,29 +267,9 @@ def self_signed(directory):
     cert, key = os.path.join(directory, 'own.crt'), os.path.join(
         directory, 'own.key'
     )
-    subprocess.run(
-        [
-            'openssl',
-            'req',
-            '-x509',
-            '-newkey',
-            'ec',
-            '-pkeyopt',
-            'ec_paramgen_curve:P-256',
-            '-nodes',
-            '-keyout',
-            key,
-            '-out',
-            cert,
-            '-days',
-            '2',
-            '-subj',
-            '/CN=localhost',
-            '-addext',
-            'subjectAltName=IP:127.0.0.1',
-        ],
-        check=True,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
+    openssl(
+        *('req', '-x509', *_NEW_KEY, '-keyout', key, '-out', cert),
+        *('-days', '2', '-subj', '/CN=localhost'),
+        *('-addext', 'subjectAltName=IP:127.0.0.1'),
     )
     return cert, key
