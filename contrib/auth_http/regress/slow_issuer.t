@@ -68,10 +68,10 @@ def main():
     watches = [watch(ann), watch(guest)]
 
     issuer.is_up.clear()
-    stranger = concurrent.futures.ThreadPoolExecutor().submit(
-        put, ann.with_token('token-of-a-stranger'), b''
+    unknown = concurrent.futures.ThreadPoolExecutor().submit(
+        put, ann.with_token('unknown-token'), b''
     )
-    assert claviger.wait_until(lambda: 'token-of-a-stranger' in issuer.asked)
+    assert claviger.wait_until(lambda: 'unknown-token' in issuer.asked)
     TAP.equal(
         [
             put(ann.with_token(member.login('ann', 'ann')), b'1'),
@@ -108,7 +108,7 @@ def main():
         'a watch that waited for the issuer loses no event',
     )
     TAP.ok(
-        stranger.result() in (BAD_TOKEN, 'request timed out'),
+        unknown.result() in (BAD_TOKEN, 'request timed out'),
         'the unknown token is rejected once the issuer responds',
     )
 

@@ -494,14 +494,14 @@ def start_clients(site, event, connections):
         for target in targets
         if event.reach == TARGET and target.group in groups
     ]
-    strangers = [
+    other_users = [
         start(group, new_user(group, kind), ANY_USER)
         for group in groups
         for kind in sorted(
             site.kinds if IS_FULL else site.kinds & {SIMPLE, JWT}
         )
     ]
-    return targets + siblings + strangers
+    return targets + siblings + other_users
 
 
 def test_event(site, event):

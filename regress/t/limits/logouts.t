@@ -12,7 +12,7 @@ TAP = claviger.Tap()
 FULL = (200, '54000')
 BOB = [os.urandom(16).hex() for _ in range(257)]
 # each of these tokens has a user of its own, with a name of 1000 bytes
-STRANGERS = [os.urandom(16).hex() for _ in range(1500)]
+NEW_USERS = [os.urandom(16).hex() for _ in range(1500)]
 
 
 def log_out(member, tokens):
@@ -69,7 +69,7 @@ def test_epochs(member):
 
 def test_names_without_end(member):
     TAP.ok(
-        FULL in log_out(member, STRANGERS),
+        FULL in log_out(member, NEW_USERS),
         'logouts of ever new names of a module stop at a share of the memory',
     )
     TAP.like(
@@ -85,7 +85,7 @@ def test_names_without_end(member):
     )
     member.args.remove('--shared-memory-size=8MB')
     TAP.equal(
-        list(log_out(member.restart(), STRANGERS[-1:])),
+        list(log_out(member.restart(), NEW_USERS[-1:])),
         [None],
         'with more memory, a new name can log out again',
     )
@@ -93,7 +93,7 @@ def test_names_without_end(member):
 
 def main():
     owners = [(token, 'bob') for token in BOB] + [
-        (token, token.ljust(1000, 'x')) for token in STRANGERS
+        (token, token.ljust(1000, 'x')) for token in NEW_USERS
     ]
     tokens = write(
         'tokens',

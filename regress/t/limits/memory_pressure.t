@@ -516,9 +516,9 @@ class Trial(claviger.Cluster):
 
 def check_sockets(trial):
     trial[0].call('Auth/UserAdd', name='mallory', password='pw')
-    for name, token in ('strangers', None), (
-        'a user without roles',
-        trial[0].login('mallory', 'pw'),
+    for name, token in (
+        ('unauthenticated clients', None),
+        ('a user without roles', trial[0].login('mallory', 'pw')),
     ):
         TAP.equal(
             trial.check(

@@ -244,7 +244,7 @@ def reach_limits():
 def refusals(host):
     """(kind, a part of the expected error, the request) for each kind of
     refused request."""
-    user, stranger = noisy_client(host, *certificate('noisy')), noisy_client(
+    user, anonymous = noisy_client(host, *certificate('noisy')), noisy_client(
         host
     )
     console = web.Client(2377, tls=[CA], host=host).login(
@@ -286,18 +286,18 @@ def refusals(host):
             DENIED,
             lambda: user.first('Watch/Watch', create_request=dict(key=foreign)),
         ),
-        ('no token', 'user name is empty', rpc('KV/Put', stranger, **put)),
+        ('no token', 'user name is empty', rpc('KV/Put', anonymous, **put)),
         (
             'invalid token',
             'invalid auth token',
-            rpc('KV/Put', stranger.with_token('guess'), **put),
+            rpc('KV/Put', anonymous.with_token('guess'), **put),
         ),
         (
             'wrong password',
             'authentication failed',
             rpc(
                 'Auth/Authenticate',
-                stranger,
+                anonymous,
                 name='shop_service',
                 password='guess',
             ),

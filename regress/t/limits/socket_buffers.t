@@ -79,7 +79,7 @@ server = claviger.Server(
     ]
 ).start()
 httpconn.enable_auth(server)
-test_full_buffers('a stranger', server.port)
+test_full_buffers('an unauthenticated client', server.port)
 test_full_buffers(
     'a user',
     server.port,

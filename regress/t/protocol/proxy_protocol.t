@@ -13,7 +13,7 @@ from claviger import path, wait_until, write
 from claviger.client import console
 
 TAP = claviger.Tap()
-BALANCER, STRANGER = '127.0.0.2', '127.0.0.3'
+BALANCER, UNTRUSTED = '127.0.0.2', '127.0.0.3'
 CLIENT, BARRED = '192.0.2.7', '198.51.100.1'
 PLAIN_PORT, WEB_PORT, METRICS_PORT = (claviger.free_port() for _ in range(3))
 SERVER = claviger.Server(
@@ -160,7 +160,7 @@ def test_headers():
         for piece in header[:1], header[1:15], header[15:-1], header[-1:]:
             sock.sendall(piece)
             # the postmaster has seen the piece after this
-            status(connect(b'', STRANGER))
+            status(connect(b'', UNTRUSTED))
         TAP.equal(
             address_seen(sock),
             CLIENT + ':4711',
@@ -224,7 +224,7 @@ def test_forgery():
         "a client cannot add its own header to the balancer's",
     )
     TAP.equal(
-        [logs_in(header, source=STRANGER) for header in (v1(CLIENT), b'')],
+        [logs_in(header, source=UNTRUSTED) for header in (v1(CLIENT), b'')],
         [False, True],
         'a PROXY header is rejected from an address that is not a load balancer',
     )

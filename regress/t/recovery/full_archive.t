@@ -415,14 +415,14 @@ def test_small_volume():
 
 def test_foreign_files():
     with site() as s:
-        stranger = claviger.Server(
+        other_cluster = claviger.Server(
             [
                 '--archive-directory=' + s.archive,
                 '--initial-cluster-token=other',
             ]
         ).start()
-        stranger.etcdctl('put', 'k', 'v')
-        stranger.stop()
+        other_cluster.etcdctl('put', 'k', 'v')
+        other_cluster.stop()
         timeline = open(s.server.data + '/archive/timeline').read().split()[1]
         for name in (
             'notes.archive',
