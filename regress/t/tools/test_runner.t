@@ -135,6 +135,13 @@ tap.ok(True, 'the server bears the load')
 tap.done()
 '''
 
+RUNS_ITSELF = '''#!/usr/bin/python3
+import os, sys
+if len(sys.argv) == 1:
+    os.chdir('/')
+    os.execv(sys.executable, [*sys.orig_argv, 'again'])
+'''
+
 HANGS = '''#!/usr/bin/python3
 import signal
 import claviger
@@ -408,6 +415,13 @@ def test_relative_path():
         status == 0,
         'regress/run finds a program in the current directory',
         output,
+    )
+    write_program('again', RUNS_ITSELF)
+    status, output = claviger.run(
+        RUN_ONE, '--no-keep', './again', cwd=DIRECTORY
+    )
+    TAP.ok(
+        status == 0, 'a test can run itself again in another directory', output
     )
 
 
