@@ -372,7 +372,7 @@ def test_thread():
     summary, _ = summary_of('thread.t', THREAD_RAISES % 'load')
     TAP.like(
         summary,
-        r'(?s)thread.t", line 6, in load\n.*a thread has ended with KeyError',
+        r'(?s)not ok 1 - no thread ends .*thread.t", line 6, in load\n.*KeyError',
         'an exception in a thread fails the test, and the summary shows its line',
     )
     summary, _ = summary_of(

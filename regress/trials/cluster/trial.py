@@ -467,9 +467,6 @@ def main(arguments):
         return
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     tap, trial, errors = claviger.Tap(), Trial(options), []
-    threading.excepthook = lambda failure: errors.append(
-        ''.join(traceback.format_exception(failure.exc_value))
-    )
 
     def report(claim, complaints):
         tap.ok(

@@ -79,6 +79,7 @@ def _exit():
 def _exit_on_exception(kind, error, frames):
     """Python would first wait for the test's threads, which may be writing to a
     server forever."""
+    global _is_complete
     while (
         frames
         and frames.tb_next
@@ -92,37 +93,17 @@ def _exit_on_exception(kind, error, frames):
         'the test has ended with %s: %.200s'
         % (kind.__name__, str(text).partition('\n')[0])
     )
+    _is_complete = True
     atexit._run_exitfuncs()
 
 
 def _is_library(frame):
+    """Whether the frame belongs to Python or to a package of Debian."""
     return frame.f_globals.get('__file__', '').startswith(sys.prefix + '/lib/')
-
-
-def _fail_on_thread_exception(failure):
-    """A test whose load or observer has died would pass without meaning.
-
-    The threads of libraries do not count, because some of them always end in
-    this way.  Neither does a thread that loses its server after the test.
-    """
-    frames = traceback.walk_tb(failure.exc_traceback)
-    if (
-        _is_complete
-        or not threading.main_thread().is_alive()
-        or all(_is_library(frame) for frame, _ in frames)
-    ):
-        threading.__excepthook__(failure)
-        return
-    fail(
-        ''.join(traceback.format_exception(failure.exc_value))
-        + 'a thread has ended with '
-        + failure.exc_type.__name__
-    )
 
 
 if not hasattr(sys, 'ps1'):  # not at an interactive prompt
     sys.excepthook = _exit_on_exception
-    threading.excepthook = _fail_on_thread_exception
 
 
 class Tap:
@@ -131,6 +112,29 @@ class Tap:
     def __init__(self):
         self.n = 0
         self.failed = 0
+        threading.excepthook = self._fail_for_thread
+
+    def _report(self, has_passed, name):
+        self.n += 1
+        self.failed += not has_passed
+        print(
+            '%s %d - %s' % ('ok' if has_passed else 'not ok', self.n, name),
+            flush=True,
+        )
+
+    def _fail_for_thread(self, failure):
+        """A test whose load or observer has died would pass without meaning.
+
+        The threads of libraries do not count, because some of them always end
+        in this way.  Neither does a thread that loses its server after the
+        test.  The exception of a future is seen only through its result().
+        """
+        frames = traceback.walk_tb(failure.exc_traceback)
+        if _is_complete or all(_is_library(frame) for frame, _ in frames):
+            threading.__excepthook__(failure)
+            return
+        self._report(False, 'no thread ends with an exception')
+        fail(''.join(traceback.format_exception(failure.exc_value)))
 
     def ok(self, condition, name, note=''):
         """Passes if the condition is true.
@@ -138,13 +142,8 @@ class Tap:
         A failure shows the note, and the values within the condition
         (explain.py).
         """
-        self.n += 1
-        print(
-            '%s %d - %s' % ('ok' if condition else 'not ok', self.n, name),
-            flush=True,
-        )
+        self._report(bool(condition), name)
         if not condition:
-            self.failed += 1
             fail('\n'.join(_callers() + [str(note)]))
         return condition
 
@@ -198,6 +197,6 @@ class Tap:
     def done(self):
         """Print the plan, and exit."""
         global _is_complete
-        print('1..%d' % self.n, flush=True)
         _is_complete = True
+        print('1..%d' % self.n, flush=True)
         sys.exit(int(_has_failed))
