@@ -220,7 +220,7 @@ class Patroni:
             'leader key lost': [key.create_revision for key in keys],
             'primary demoted': self.members[0].postmaster(),
             'primary moved': 'promoted self to leader'
-            in self.members[1].log_since(0),
+            in self.members[1].log_text(),
         }
 
     def end(self):

@@ -212,9 +212,12 @@ class Member:
             segment = file.readlines()[6].split()[1]
             subprocess.run(['ipcrm', '-m', segment], capture_output=True)
 
-    def log_end(self):
+    def log_text(self):
         with open(self.log, errors='replace') as file:
-            return file.read()[-3000:]
+            return file.read()
+
+    def log_end(self):
+        return self.log_text()[-3000:]
 
 
 def own_directory(path):
