@@ -115,19 +115,23 @@ class Tap:
         threading.excepthook = self._fail_for_thread
 
     def _report(self, has_passed, name):
+        """Thread: any.  The status is set first, because done() may follow at
+        once, and the line is written in one piece."""
+        global _has_failed
+        if not has_passed:
+            _has_failed = True
+            self.failed += 1
         self.n += 1
-        self.failed += not has_passed
-        print(
-            '%s %d - %s' % ('ok' if has_passed else 'not ok', self.n, name),
-            flush=True,
-        )
+        result = 'ok' if has_passed else 'not ok'
+        print('%s %d - %s\n' % (result, self.n, name), end='', flush=True)
 
     def _fail_for_thread(self, failure):
         """A test whose load or observer has died would pass without meaning.
 
-        The threads of libraries do not count, because some of them always end
-        in this way.  Neither does a thread that loses its server after the
-        test.  The exception of a future is seen only through its result().
+        An exception that passes only through a library's code does not count,
+        because some threads of libraries always end in this way.  Neither does
+        one after the test, when the servers are killed.  The exception of a
+        future is seen only through its result().
         """
         frames = traceback.walk_tb(failure.exc_traceback)
         if _is_complete or all(_is_library(frame) for frame, _ in frames):
