@@ -127,7 +127,9 @@ class Machine(tarball.Root):
         return done
 
 
-Machine().check_examples(
-    TAP, document.examples(SCENARIO), r'(?m)^\{"level":.*\n| +$'
+# etcdctl's log, and the notice of a stop that takes more than a moment
+IGNORED = (
+    r'(?m)^(\{"level":|clav_ctl: waiting for the server to verify ).*\n| +$'
 )
+Machine().check_examples(TAP, document.examples(SCENARIO), IGNORED)
 TAP.done()
