@@ -14,7 +14,7 @@
 #include "common/keytext.h"
 #include "lib/utf8.h"
 #include "common/timetext.h"
-#include "console/engine/arraytext.h"
+#include "console/arraytext.h"
 
 /* this directory */
 #include "fuzz.h"
@@ -55,9 +55,9 @@ try_time(Bytes input)
 	char text[TIMETEXT_BYTES];
 	int64_t ms;
 	int64_t again;
-	double seconds;
+	WrittenInterval interval;
 
-	(void) timetext_read_interval(input, &seconds);
+	(void) timetext_read_interval(input, &interval);
 	if (!timetext_read(input, 1000, &ms))
 		return;
 	timetext_write(ms, text);

@@ -13,8 +13,29 @@
 
 /* this layer and below */
 #include "console/sql.h"
+#include "console/sqlfunctions.h"
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Every table with a plain name exists, and has columns of each kind. */
+static const SqlColumn *
+table_double(const char *schema, const char *name, MemContext *mcx)
+{
+	static const SqlColumn columns[] = {
+		{.name = "key", .type = PG_TEXT, .is_sorted = true},
+		{.name = "name", .type = PG_NAME},
+		{.name = "version", .type = PG_INT8},
+		{.name = "seconds", .type = PG_FLOAT8},
+		{.name = "deleted", .type = PG_BOOL},
+		{.name = "at", .type = PG_TIMESTAMPTZ},
+		{.name = "roles", .type = PG_TEXT_ARRAY},
+		{.name = "oid", .type = PG_OID, .is_hidden = true},
+		{.name = NULL},
+	};
+
+	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz_")] == '\0' ? columns :
+																	   NULL;
+}
 
 /* Tables and most functions are missing; only the syntax counts. */
 static void
@@ -62,6 +83,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Statement *statement;
 	size_t first = sql_first_length(text);
 
+	sql_table_hook = table_double;
 	if (first > size)
 		abort();
 	statement = sql_parse(bytes_make(data, first), NULL, 0, mcx, &error);

@@ -121,12 +121,14 @@ bytes_text(Bytes bytes)
 	return mcx_strndup(mcx, bytes.data, bytes.len);
 }
 
-/* in SQLite's dialect */
 static inline SqlExecQuery *
 prepare(const char *sql, Statement *statement)
 {
-	*statement = (Statement) {.kind = STATEMENT_SELECT, .sqlite = sql};
-	error = (ConsoleError) {.position = 0};
+	const Statement *parsed =
+		sql_parse(bytes_from_cstr(sql), NULL, 0, mcx, &error);
+
+	Assert(parsed != NULL);
+	*statement = *parsed;
 	return sqlexec_prepare(engine, statement, mcx, &error);
 }
 
@@ -176,9 +178,12 @@ answer_to(Statement *statement, const char *parameter)
 static inline const char *
 ask_with(const char *sql, const char *parameter)
 {
-	Statement statement = {.kind = STATEMENT_SELECT, .sqlite = sql};
+	Statement *statement =
+		sql_parse(bytes_from_cstr(sql), NULL, 0, mcx, &error);
 
-	return answer_to(&statement, parameter);
+	if (statement == NULL)
+		return mcx_printf(mcx, "%s %s", error.sqlstate, error.message);
+	return statement->sqlite == NULL ? "" : answer_to(statement, parameter);
 }
 
 static inline const char *
@@ -187,19 +192,36 @@ ask(const char *sql)
 	return ask_with(sql, NULL);
 }
 
-/* in PostgreSQL's dialect */
-static inline const char *
-ask_postgres(const char *sql)
-{
-	Statement *statement =
-		sql_parse(bytes_from_cstr(sql), NULL, 0, mcx, &error);
+#define assert_rows(sql, rows) assert_string_equal(ask(sql), rows)
 
-	if (statement == NULL)
-		return mcx_printf(mcx, "%s %s", error.sqlstate, error.message);
-	return statement->sqlite == NULL ? "" : answer_to(statement, NULL);
+/* what follows SELECT, and its answer */
+typedef struct Case
+{
+	const char *expression;
+	const char *result;
+} Case;
+
+static inline size_t
+count_wrong(const Case *cases, size_t n)
+{
+	size_t nwrong = 0;
+
+	for (size_t i = 0; i < n; i++)
+	{
+		const char *answer =
+			ask(mcx_printf(mcx, "SELECT %s", cases[i].expression));
+
+		if (strcmp(answer, cases[i].result) != 0)
+		{
+			fprintf(stderr, "%.200s: %s, expected %s\n", cases[i].expression,
+					answer, cases[i].result);
+			nwrong++;
+		}
+	}
+	return nwrong;
 }
 
-#define assert_rows(sql, rows) assert_string_equal(ask(sql), rows)
+#define check(cases, n) assert_int_equal(count_wrong(cases, n), 0)
 
 /* ---- users ---- */
 

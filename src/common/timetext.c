@@ -5,8 +5,9 @@
 #include "server.h"
 
 /* system */
+#include <ctype.h>
+#include <math.h>
 #include <strings.h>
-#include <time.h>
 
 /* lib and utils */
 #include "lib/buf.h"
@@ -14,135 +15,180 @@
 /* this layer and below */
 #include "common/timetext.h"
 
-#define FIRST_MS INT64_C(-62135596800000) /* 0001-01-01 */
-#define LAST_MS INT64_C(253402300799999)  /* 9999-12-31 23:59:59.999 */
-#define DAY_SECONDS 86400
+/* what a unit of an interval counts */
+typedef struct Unit
+{
+	const char *names; /* each between blanks */
+	Interval length;
+} Unit;
+
+/* A time of day such as 02:30 stands for the first four units. */
+#define CLOCK_UNITS 0xf
+
+static const Unit units[] = {
+	{" s sec secs second seconds ", {0, 0, 1000000}},
+	{" m min mins minute minutes ", {0, 0, 60 * 1000000}},
+	{" h hour hours ", {0, 0, 3600 * INT64_C(1000000)}},
+	{" ms millisecond milliseconds ", {0, 0, 1000}},
+	{" d day days ", {0, 1, 0}},
+	{" w week weeks ", {0, 7, 0}},
+	{" mon mons month months ", {1, 0, 0}},
+	{" y year years ", {12, 0, 0}},
+};
 
 static bool read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms);
+static bool read_quantity(Cursor *cur, WrittenInterval *part,
+						  uint32_t *unit_bit);
 static bool read_number(Cursor *cur, size_t max_digits, int *n);
-static bool read_clock(Cursor *cur, int64_t *ms);
-static bool read_zone(Cursor *cur, int64_t *ms);
-static void skip_blanks(Cursor *cur);
+static double read_fraction(Cursor *cur);
+static bool read_clock(Cursor *cur, int64_t *us, bool *is_irregular);
+static bool read_zone(Cursor *cur, WrittenTime *time);
+static bool skip_blanks(Cursor *cur);
 static bool take(Cursor *cur, char c);
-static double unit_seconds(Bytes unit);
+static bool is_digit_next(const Cursor *cur);
 
-/*
- * Write a time in UTC with a fixed width, so that texts sort like times.  Times
- * out of range are clamped.
- */
 void
 timetext_write(int64_t realtime_ms, char text[TIMETEXT_BYTES])
 {
-	struct tm tm;
-	time_t seconds;
-	int ms;
+	if (realtime_ms < TIMETEXT_FIRST_US / 1000)
+		realtime_ms = TIMETEXT_FIRST_US / 1000;
+	if (realtime_ms > TIMETEXT_LAST_US / 1000)
+		realtime_ms = TIMETEXT_LAST_US / 1000;
+	timetext_write_us(realtime_ms * 1000, text);
+}
 
-	if (realtime_ms < FIRST_MS)
-		realtime_ms = FIRST_MS;
-	if (realtime_ms > LAST_MS)
-		realtime_ms = LAST_MS;
-	ms = (int) ((realtime_ms % 1000 + 1000) % 1000);
-	seconds = (realtime_ms - ms) / 1000;
-	gmtime_r(&seconds, &tm);
-	snprintf(text, TIMETEXT_BYTES, "%04u-%02u-%02u %02u:%02u:%02u.%03u+00",
+/* "+" sorts before the digits, so both widths sort like the times. */
+void
+timetext_write_us(int64_t realtime_us, char text[TIMETEXT_BYTES])
+{
+	struct tm tm;
+	const unsigned us = (unsigned) timetext_split(realtime_us, &tm);
+	const bool is_short = us % 1000 == 0;
+
+	Assert(realtime_us >= TIMETEXT_FIRST_US && realtime_us <= TIMETEXT_LAST_US);
+	snprintf(text, TIMETEXT_BYTES, "%04u-%02u-%02u %02u:%02u:%02u.%0*u+00",
 			 (unsigned) (tm.tm_year + 1900) % 10000,
 			 (unsigned) (tm.tm_mon + 1) % 100, (unsigned) tm.tm_mday % 100,
 			 (unsigned) tm.tm_hour % 100, (unsigned) tm.tm_min % 100,
-			 (unsigned) tm.tm_sec % 100, (unsigned) ms % 1000);
+			 (unsigned) tm.tm_sec % 100, is_short ? 3 : 6,
+			 (is_short ? us / 1000 : us) % 1000000);
 }
 
-/*
- * Parse a date with optional time and zone, or a word such as "today".  The
- * default zone is UTC.
- */
+int
+timetext_split(int64_t realtime_us, struct tm *tm)
+{
+	const int us = (int) ((realtime_us % 1000000 + 1000000) % 1000000);
+	const time_t seconds = (realtime_us - us) / 1000000;
+
+	gmtime_r(&seconds, tm);
+	return us;
+}
+
 bool
 timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 {
+	WrittenTime time;
+
+	if (!timetext_read_parts(text, now_ms, &time))
+		return false;
+	*realtime_ms = (time.day_us - time.zone_us) / 1000 + time.clock_us / 1000;
+	return true;
+}
+
+bool
+timetext_read_parts(Bytes text, int64_t now_ms, WrittenTime *time)
+{
 	Cursor cur = cursor_make(text);
 	struct tm tm = {0};
-	int64_t clock_part = 0;
-	int64_t zone = 0;
+	const uint8_t *year;
+	int64_t ms;
 	int day;
 
-	if (read_word(text, now_ms, realtime_ms))
+	*time = (WrittenTime) {0};
+	if (read_word(text, now_ms, &ms))
+	{
+		time->clock_us = ms * 1000 % TIMETEXT_DAY_US;
+		time->day_us = ms * 1000 - time->clock_us;
 		return true;
-	skip_blanks(&cur);
-	if (!read_number(&cur, 4, &tm.tm_year) || !take(&cur, '-') ||
-		!read_number(&cur, 2, &tm.tm_mon) || !take(&cur, '-') ||
-		!read_number(&cur, 2, &tm.tm_mday) || tm.tm_year < 1 || tm.tm_mon < 1 ||
-		tm.tm_mon > 12 || tm.tm_mday < 1 || tm.tm_mday > 31)
+	}
+	(void) skip_blanks(&cur);
+	year = cur.pos;
+	if (!read_number(&cur, 4, &tm.tm_year))
 		return false;
-	if (!take(&cur, 'T'))
-		skip_blanks(&cur);
-	if (cursor_left(&cur) > 0 && !read_clock(&cur, &clock_part))
+	/* With fewer digits, PostgreSQL would take the year for a month. */
+	time->is_irregular = cur.pos - year < 4;
+	if (!take(&cur, '-') || !read_number(&cur, 2, &tm.tm_mon) ||
+		!take(&cur, '-') || !read_number(&cur, 2, &day) || tm.tm_year < 1 ||
+		tm.tm_mon < 1 || tm.tm_mon > 12 || day < 1)
 		return false;
-	skip_blanks(&cur);
-	if (cursor_left(&cur) > 0 && !read_zone(&cur, &zone))
+	time->is_irregular |= is_digit_next(&cur);
+	if (take(&cur, 'T'))
+		time->is_irregular |= !is_digit_next(&cur);
+	else if (!skip_blanks(&cur) && cursor_left(&cur) > 0 &&
+			 !is_digit_next(&cur))
 		return false;
-	skip_blanks(&cur);
+	if (is_digit_next(&cur) &&
+		!read_clock(&cur, &time->clock_us, &time->is_irregular))
+		return false;
+	time->is_irregular |= time->clock_us > TIMETEXT_DAY_US;
+	(void) skip_blanks(&cur);
+	if (cursor_left(&cur) > 0 && !read_zone(&cur, time))
+		return false;
+	(void) skip_blanks(&cur);
 	tm.tm_year -= 1900;
 	tm.tm_mon--;
-	day = tm.tm_mday;
-	*realtime_ms = (int64_t) timegm(&tm) * 1000 + clock_part - zone;
+	tm.tm_mday = day;
+	time->day_us = (int64_t) timegm(&tm) * 1000000;
 	/* timegm() turns February 31 into a day of March */
 	return cursor_left(&cur) == 0 && tm.tm_mday == day;
 }
 
-/* Parse an interval such as "1 day 02:30:00" or "-1.5 hours". */
 bool
-timetext_read_interval(Bytes text, double *seconds)
+timetext_read_interval(Bytes text, WrittenInterval *interval)
 {
 	Cursor cur = cursor_make(text);
-	bool is_any = false;
+	uint32_t used = 0; /* a bit for each of units[] */
 
-	*seconds = 0;
-	for (skip_blanks(&cur); cursor_left(&cur) > 0; skip_blanks(&cur))
+	*interval = (WrittenInterval) {0};
+	for ((void) skip_blanks(&cur); cursor_left(&cur) > 0;
+		 (void) skip_blanks(&cur))
 	{
-		bool is_negative = take(&cur, '-');
-		Cursor clock = cur;
-		int64_t ms;
-		int n;
-		double value;
-		Bytes unit;
+		const int sign = take(&cur, '-') ? -1 : 1;
+		WrittenInterval part = {0};
+		uint32_t bits = CLOCK_UNITS;
+		Cursor clock;
 
-		if (!is_negative)
+		if (sign > 0)
 			(void) take(&cur, '+');
 		clock = cur;
-		if (read_clock(&clock, &ms))
+		if (read_clock(&clock, &part.parts.us, &part.is_irregular))
 		{
 			cur = clock;
-			value = (double) ms / 1000;
+			part.seconds = (double) part.parts.us / 1000000;
+			part.is_irregular |= cursor_left(&cur) > 0;
 		}
-		else
-		{
-			double part = 0.1;
-
-			if (!read_number(&cur, 9, &n))
-				return false;
-			value = n;
-			if (take(&cur, '.'))
-			{
-				for (; cursor_left(&cur) > 0 && *cur.pos >= '0' &&
-					   *cur.pos <= '9';
-					 part /= 10)
-					value += part * (*cur.pos++ - '0');
-			}
-			skip_blanks(&cur);
-			unit = bytes_make(cur.pos, 0);
-			while (cursor_left(&cur) > 0 &&
-				   ((*cur.pos | 0x20) >= 'a' && (*cur.pos | 0x20) <= 'z'))
-			{
-				cur.pos++;
-				unit.len++;
-			}
-			if (unit_seconds(unit) == 0)
-				return false;
-			value *= unit_seconds(unit);
-		}
-		*seconds += is_negative ? -value : value;
-		is_any = true;
+		else if (!read_quantity(&cur, &part, &bits))
+			return false;
+		interval->seconds += sign * part.seconds;
+		interval->is_irregular |= part.is_irregular || (used & bits) != 0;
+		used |= bits;
+		/* the sum of many parts could overflow */
+		if (interval->is_irregular)
+			continue;
+		interval->parts.months += sign * part.parts.months;
+		interval->parts.days += sign * part.parts.days;
+		interval->parts.us += sign * part.parts.us;
 	}
-	return is_any;
+	return used != 0;
+}
+
+double
+timetext_interval_seconds(const Interval *interval)
+{
+	const double days = (double) (interval->months / 12) * 365.25 +
+						(double) (interval->months % 12 * 30 + interval->days);
+
+	return days * 86400 + (double) interval->us / 1000000;
 }
 
 /* ---- parts ---- */
@@ -156,7 +202,7 @@ read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 		const char *word;
 		int days;
 	} words[] = {{"today", 0}, {"tomorrow", 1}, {"yesterday", -1}};
-	const int64_t day_ms = DAY_SECONDS * INT64_C(1000);
+	const int64_t day_ms = TIMETEXT_DAY_US / 1000;
 
 	if (bytes_equal_nocase(text, "now"))
 		*realtime_ms = now_ms;
@@ -176,50 +222,113 @@ read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 	return true;
 }
 
+/*
+ * "1.5 days", or a number without a unit, which counts seconds.  As in
+ * PostgreSQL, the fraction of a year becomes whole months, that of a month
+ * days, and that of a day microseconds.
+ */
+static bool
+read_quantity(Cursor *cur, WrittenInterval *part, uint32_t *unit_bit)
+{
+	char name[16] = " ";
+	size_t len = 1;
+	const Unit *unit = units;
+	double fraction;
+	double days;
+	int n;
+
+	if (!read_number(cur, 9, &n))
+		return false;
+	fraction = read_fraction(cur);
+	(void) skip_blanks(cur);
+	while (cursor_left(cur) > 0 && isalpha(*cur->pos) && len < sizeof(name) - 2)
+		name[len++] = (char) tolower(*cur->pos++);
+	/* In PostgreSQL, only a few units need no blank behind them: 1h30m. */
+	part->is_irregular =
+		cursor_left(cur) > 0 &&
+		(len == 1 || (*cur->pos != ' ' &&
+					  (len > 2 || name[1] == 'w' || !is_digit_next(cur))));
+	if (len > 1)
+		name[len] = ' ';
+	while (strstr(unit->names, name) == NULL)
+		if (++unit == units + lengthof(units))
+			return false;
+	days = fraction * (unit->length.months == 1 ? 30 : unit->length.days);
+	part->parts.months =
+		(int64_t) n * unit->length.months +
+		(unit->length.months > 1 ? llrint(fraction * unit->length.months) : 0);
+	part->parts.days = (int64_t) n * unit->length.days + (int64_t) days;
+	part->parts.us =
+		n * unit->length.us + llrint(fraction * (double) unit->length.us +
+									 (days - trunc(days)) * TIMETEXT_DAY_US);
+	part->seconds = (n + fraction) * timetext_interval_seconds(&unit->length);
+	*unit_bit = 1u << (unit - units);
+	/* A fraction of a second counts as milliseconds, too. */
+	if (unit == units && fraction != 0)
+		*unit_bit |= 1u << 3;
+	return true;
+}
+
 static bool
 read_number(Cursor *cur, size_t max_digits, int *n)
 {
 	size_t digits = 0;
 
-	for (*n = 0; digits < max_digits && cursor_left(cur) > 0 &&
-				 *cur->pos >= '0' && *cur->pos <= '9';
-		 digits++)
+	for (*n = 0; digits < max_digits && is_digit_next(cur); digits++)
 		*n = *n * 10 + (*cur->pos++ - '0');
 	return digits > 0;
 }
 
+/* The point and the digits after it; 0 if there is no point. */
+static double
+read_fraction(Cursor *cur)
+{
+	double digits = 0;
+	double unit = 1;
+
+	if (!take(cur, '.'))
+		return 0;
+	for (; is_digit_next(cur); cur->pos++)
+	{
+		if (unit >= 1e15)
+			continue;
+		digits = digits * 10 + (*cur->pos - '0');
+		unit *= 10;
+	}
+	return digits / unit;
+}
+
 /* 9:30, 09:30:00, 09:30:00.123456 */
 static bool
-read_clock(Cursor *cur, int64_t *ms)
+read_clock(Cursor *cur, int64_t *us, bool *is_irregular)
 {
 	int hour;
 	int minute;
 	int second = 0;
-	int part = 100;
+	bool has_seconds;
 
 	if (!read_number(cur, 4, &hour) || !take(cur, ':') ||
-		!read_number(cur, 2, &minute) || minute > 59 ||
-		(take(cur, ':') && (!read_number(cur, 2, &second) || second > 60)))
+		!read_number(cur, 2, &minute) || minute > 59)
 		return false;
-	*ms = (hour * INT64_C(3600) + minute * 60 + second) * 1000;
-	if (take(cur, '.'))
-	{
-		for (; cursor_left(cur) > 0 && *cur->pos >= '0' && *cur->pos <= '9';
-			 part /= 10)
-			*ms += part * (*cur->pos++ - '0');
-	}
+	has_seconds = take(cur, ':');
+	if (has_seconds && (!read_number(cur, 2, &second) || second > 60))
+		return false;
+	/* For PostgreSQL, 1:30.5 is minutes and seconds. */
+	*is_irregular |= !has_seconds && cursor_left(cur) > 0 && *cur->pos == '.';
+	*us = (hour * INT64_C(3600) + minute * 60 + second) * 1000000 +
+		  llrint(read_fraction(cur) * 1000000);
 	return true;
 }
 
 /* Z, UTC, GMT, +01, -0330, +05:30: how much later the clocks are there */
 static bool
-read_zone(Cursor *cur, int64_t *ms)
+read_zone(Cursor *cur, WrittenTime *time)
 {
+	const uint8_t *sign = cur->pos;
 	bool is_negative;
 	int hours;
 	int minutes = 0;
 
-	*ms = 0;
 	if (take(cur, 'Z') || take(cur, 'z'))
 		return true;
 	if (cursor_left(cur) >= 3 &&
@@ -232,20 +341,26 @@ read_zone(Cursor *cur, int64_t *ms)
 	is_negative = take(cur, '-');
 	if ((!is_negative && !take(cur, '+')) || !read_number(cur, 2, &hours))
 		return false;
-	if ((take(cur, ':') || cursor_left(cur) > 0) &&
+	if ((take(cur, ':') || is_digit_next(cur)) &&
 		!read_number(cur, 2, &minutes))
 		return false;
-	*ms = (hours * INT64_C(60) + minutes) * 60000;
-	if (is_negative)
-		*ms = -*ms;
+	time->zone_us =
+		(hours * INT64_C(60) + minutes) * 60000000 * (is_negative ? -1 : 1);
+	/* For PostgreSQL, +130 is +01:30. */
+	time->is_irregular |=
+		hours > 15 || minutes > 59 || (cur->pos - sign == 4 && sign[2] != ':');
 	return true;
 }
 
-static void
+/* Returns whether there were any. */
+static bool
 skip_blanks(Cursor *cur)
 {
+	const uint8_t *begin = cur->pos;
+
 	while (cursor_left(cur) > 0 && (*cur->pos == ' ' || *cur->pos == '\t'))
 		cur->pos++;
+	return cur->pos != begin;
 }
 
 static bool
@@ -257,50 +372,8 @@ take(Cursor *cur, char c)
 	return true;
 }
 
-/* 0: there is no such unit.  Without one, a number counts seconds. */
-static double
-unit_seconds(Bytes unit)
+static bool
+is_digit_next(const Cursor *cur)
 {
-	static const struct
-	{
-		const char *name;
-		double seconds;
-	} units[] = {
-		{"", 1},
-		{"s", 1},
-		{"sec", 1},
-		{"secs", 1},
-		{"second", 1},
-		{"seconds", 1},
-		{"ms", 0.001},
-		{"millisecond", 0.001},
-		{"milliseconds", 0.001},
-		{"m", 60},
-		{"min", 60},
-		{"mins", 60},
-		{"minute", 60},
-		{"minutes", 60},
-		{"h", 3600},
-		{"hour", 3600},
-		{"hours", 3600},
-		{"d", DAY_SECONDS},
-		{"day", DAY_SECONDS},
-		{"days", DAY_SECONDS},
-		{"w", 7 * DAY_SECONDS},
-		{"week", 7 * DAY_SECONDS},
-		{"weeks", 7 * DAY_SECONDS},
-		{"mon", 30 * DAY_SECONDS},
-		{"month", 30 * DAY_SECONDS},
-		{"months", 30 * DAY_SECONDS},
-		{"y", 365.25 * DAY_SECONDS},
-		{"year", 365.25 * DAY_SECONDS},
-		{"years", 365.25 * DAY_SECONDS},
-	};
-
-	for (size_t i = 0; i < lengthof(units); i++)
-	{
-		if (bytes_equal_nocase(unit, units[i].name))
-			return units[i].seconds;
-	}
-	return 0;
+	return cursor_left(cur) > 0 && isdigit(*cur->pos);
 }

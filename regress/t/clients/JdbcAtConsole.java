@@ -47,7 +47,7 @@ public class JdbcAtConsole {
     }
 
     private static void metaData(DatabaseMetaData about) {
-        check("getTables", "[keys VIEW]", () -> rows(about.getTables(null, "public", "keys", null), "TABLE_NAME", "TABLE_TYPE"));
+        check("getTables", "[keys TABLE]", () -> rows(about.getTables(null, "public", "keys", null), "TABLE_NAME", "TABLE_TYPE"));
         check("getColumns", "[lease int8, key text]",
               () -> rows(about.getColumns(null, "public", "lease_keys", "%"), "COLUMN_NAME", "TYPE_NAME"));
         check("getSchemas", "true", () -> rows(about.getSchemas(), "TABLE_SCHEM").contains("public"));

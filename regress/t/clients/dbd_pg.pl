@@ -22,7 +22,7 @@ my $dbh = DBI->connect('dbi:Pg:', undef, undef, {AutoCommit => 1, RaiseError => 
 
 check('table_info', rows([grep { $_->[0] eq 'keys' }
 		map { [$_->{TABLE_NAME}, $_->{TABLE_TYPE}] } @{$dbh->table_info(undef, 'public', '%', undef)->fetchall_arrayref({})}]),
-	'keys,VIEW');
+	'keys,TABLE');
 check('column_info', rows([map { [$_->{COLUMN_NAME}, $_->{TYPE_NAME}] }
 			@{$dbh->column_info(undef, 'public', 'lease_keys', '%')->fetchall_arrayref({})}]),
 	'lease,bigint;key,text');

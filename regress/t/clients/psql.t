@@ -45,26 +45,21 @@ def backslash_commands(console):
     says(
         console,
         r'\d',
-        r' public \| keys +\| view \| root',
-        r' public \| users +\| view',
+        r' public \| keys +\| table \| root',
+        r' public \| users +\| table',
     )
     says(
         console,
         r'\d keys',
-        r'View "public.keys"\n',
+        r'Table "public.keys"\n',
         r' key +\| text +\| +\| not null',
         r' version +\| bigint',
     )
     says(console, r'\d+ keys', r' key +\| text .* The key')
-    says(console, r'\dvS pg_cl*', r' pg_catalog \| pg_class +\| view')
-    done = console.psql(r'\dt')
-    TAP.ok(
-        done.returncode == 0 and 'ERROR' not in done.stderr,
-        r'\dt succeeds although there are only views',
-        done.stderr,
-    )
+    says(console, r'\dtS pg_cl*', r' pg_catalog \| pg_class +\| table')
+    says(console, r'\dt', r' public \| keys +\| table')
     says(console, r'\dn', r' public \| root')
-    says(console, r'\dp keys', r' public \| keys +\| view')
+    says(console, r'\dp keys', r' public \| keys +\| table')
     says(
         console, r'\conninfo', r'connected to database "claviger" as user "app"'
     )

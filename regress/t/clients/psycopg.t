@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Debian's psycopg 3 and psycopg2 at the console."""
 import datetime
+import decimal
 import logging
 import os
 
@@ -66,6 +67,35 @@ def both(module, s):
         sqlstate(module, lambda: cursor.execute("PUT '/other' 'x'")),
         '42501',
         s + 'a write without permission fails with SQLSTATE 42501',
+    )
+    connection.rollback()
+    day = datetime.date(2027, 1, 31)
+    cursor.execute(
+        'SELECT %s + 1, %s - %s, %s / 4, key FROM keys WHERE key = ANY (%s)',
+        (
+            day,
+            day,
+            datetime.timedelta(hours=-1.5),
+            decimal.Decimal('0.1'),
+            [b'/app/a'],
+        ),
+    )
+    TAP.equal(
+        cursor.fetchall(),
+        [
+            (
+                datetime.date(2027, 2, 1),
+                datetime.datetime(2027, 1, 31, 1, 30),
+                decimal.Decimal('0.025'),
+                '/app/a',
+            )
+        ],
+        s + 'dates, intervals, decimals and lists of bytes keep their meaning',
+    )
+    TAP.equal(
+        sqlstate(module, lambda: cursor.execute("SET TIME ZONE 'Asia/Tokyo'")),
+        '0A000',
+        s + 'a time zone other than UTC is refused',
     )
     connection.rollback()
     cursor.execute('SELECT since FROM sessions LIMIT 1')

@@ -209,7 +209,7 @@ def test_secrets(server):
     tables = [
         name
         for name, in observer.ask(
-            "SELECT relname FROM pg_class WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace"
+            "SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace"
         )
     ]
     TAP.ok(

@@ -157,7 +157,9 @@ def test_memory(server):
             'a query with large aggregates',
             'closed',
             run(
-                columns(40, 'length(array_agg($1) FILTER (WHERE i > -#))')
+                columns(
+                    40, 'cardinality(array_agg($1::text) FILTER (WHERE i > -#))'
+                )
                 + ' FROM generate_series(1, 10) g(i)',
                 MEGABYTE,
             ),
@@ -169,7 +171,7 @@ def test_memory(server):
                 columns(
                     1500, ' OR '.join("i ~ '(%sx){1500}#'" % c for c in 'abcde')
                 )
-                + ' FROM generate_series(1, 2) g(i)'
+                + " FROM unnest(ARRAY['1', '2']) g(i)"
             ),
         ),
     ):
@@ -181,6 +183,17 @@ def test_memory(server):
         before = int(status_of(client.pid, 'VmHWM'))
         logged = os.path.getsize(server.log)
         answer = exchange(client, *messages)
+        # If a search, and not the next pattern, is the first to get no memory,
+        # only the query fails.
+        if (expected, answer) == ('closed', '54001'):
+            used = int(status_of(client.pid, 'VmHWM')) - before
+            TAP.ok(
+                abs(used - LIMIT_KB) < LIMIT_KB / 50,
+                what + ' is stopped at the memory limit',
+                '%d kB' % used,
+            )
+            client.close()
+            continue
         TAP.equal(
             answer if isinstance(answer, str) else 'done',
             expected,

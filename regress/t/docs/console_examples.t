@@ -21,7 +21,7 @@ TABLES = re.compile(
 )
 PROMPT = re.compile(r'^claviger=[*!]?# ', re.M)
 DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
-    WHERE c.relkind = 'v' AND c.relnamespace = 'public'::regnamespace ORDER BY 1"""
+    WHERE c.relkind = 'r' AND c.relnamespace = 'public'::regnamespace ORDER BY 1"""
 
 
 def prepare(server):

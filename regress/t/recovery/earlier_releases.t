@@ -452,7 +452,7 @@ def test_snapshot(snapshot, name):
     seen = observe(member, recorded['queries'])
     TAP.is_empty(
         [
-            (what, seen[what], then)
+            repr((what, seen[what], then))
             for what, then in recorded['seen'].items()
             if seen[what] != then
         ],

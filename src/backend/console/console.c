@@ -25,6 +25,13 @@ console_fail(ConsoleError *error, const char *sqlstate, const char *format, ...)
 	return false;
 }
 
+bool
+console_hint(ConsoleError *error, const char *hint)
+{
+	snprintf(error->hint, sizeof(error->hint), "%s", hint);
+	return false;
+}
+
 int64_t
 console_parse_ms(const char *text)
 {

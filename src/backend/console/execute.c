@@ -26,7 +26,6 @@ static ExecuteResult begin_login(ConsoleSession *session, const char *password);
 static ExecuteResult end_login(ConsoleSession *session, ConsoleError *error);
 static void on_token(void *arg, const SubRequestResult *result);
 static void on_login_reader(void *arg, const SubRequestResult *result);
-static void point_at_name(Bytes text, ConsoleError *error);
 static bool describe(Prepared *prepared, ConsoleError *error);
 static bool describe_setting(Prepared *prepared);
 static void free_prepared(Prepared *prepared);
@@ -119,7 +118,10 @@ void
 execute_set_default(ConsoleSession *session, const char *name,
 					const char *value)
 {
-	settings_set_default(session->settings, name, value);
+	/* JDBC always sends its own zone.  Clients are told the values in force. */
+	if (strcasecmp(name, "timezone") != 0 &&
+		strcasecmp(name, "standard_conforming_strings") != 0)
+		settings_set_default(session->settings, name, value);
 }
 
 void
@@ -468,7 +470,6 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
 		!execute_allows_statement(session, prepared->statement, error) ||
 		!describe(prepared, error))
 	{
-		point_at_name(text, error);
 		free_prepared(prepared);
 		return NULL;
 	}
@@ -479,22 +480,6 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
 								 prepared->statement->parameters[i] :
 								 PG_TEXT;
 	return prepared;
-}
-
-/*
- * Add a position to an error about an unknown name, because SQLite does not
- * report one.
- */
-static void
-point_at_name(Bytes text, ConsoleError *error)
-{
-	bool is_quoted = true;
-
-	if (error->position == 0 && error->name[0] != '\0')
-		error->position = sql_name_position(text, error->name, &is_quoted);
-	/* the hint is about double quotes */
-	if (!is_quoted)
-		error->hint[0] = '\0';
 }
 
 /*
@@ -510,9 +495,9 @@ describe(Prepared *prepared, ConsoleError *error)
 	if (s->kind == STATEMENT_SHOW && describe_setting(prepared))
 		return true;
 	if (s->kind == STATEMENT_SHOW)
-		s->sqlite = settings_query(prepared->mcx, s->name);
+		settings_query(prepared->mcx, s);
 	if (s->kind == STATEMENT_GET)
-		s->sqlite = settings_key_query(prepared->mcx, &s->keys);
+		settings_key_query(prepared->mcx, s);
 	if (s->kind == STATEMENT_FETCH)
 	{
 		prepared->ncolumns =

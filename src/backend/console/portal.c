@@ -24,6 +24,7 @@
 #include "authstore/readpermlog.h"
 #include "common/modulewire.h"
 #include "common/timetext.h"
+#include "console/sqlvalue.h"
 #include "execute_internal.h"
 #include "permsql.h"
 #include "reportrows.h"
@@ -75,6 +76,8 @@ static ExecuteResult done_if(bool is_good);
 static void report_end(Portal *portal, const char *outcome);
 static bool end_transaction(Portal *portal);
 static bool set_setting(Portal *portal, ConsoleError *error);
+static bool is_true(const char *text);
+static bool is_utc(const char *zone);
 static bool deallocate(Portal *portal, ConsoleError *error);
 static Bytes audit_target(const Portal *portal);
 static void on_reader(void *arg, const SubRequestResult *result);
@@ -451,12 +454,50 @@ set_setting(Portal *portal, ConsoleError *error)
 	if (value != NULL && strcasecmp(s->name, "key_output") == 0 &&
 		strcasecmp(value, "hex") != 0 && strcasecmp(value, "escape") != 0)
 		return console_fail(error, "22023", "key_output must be hex or escape");
+	if (value != NULL && strcasecmp(s->name, "timezone") == 0 && !is_utc(value))
+	{
+		(void) console_fail(error, "0A000", "the time zone is always UTC");
+		return console_hint(
+			error,
+			"Write an offset in a constant, as in '2027-01-31 08:00+01', or add an interval.");
+	}
+	if (value != NULL &&
+		strcasecmp(s->name, "standard_conforming_strings") == 0 &&
+		!is_true(value))
+	{
+		(void) console_fail(error, "0A000",
+							"standard_conforming_strings is always on");
+		return console_hint(error, "Write E'...' for a string with escapes.");
+	}
 	if (settings_set(portal->prepared->session->settings, s->name, value))
 		return true;
 	(void) console_fail(error, "42704",
 						"unrecognized configuration parameter \"%s\"", s->name);
 	snprintf(error->hint, sizeof(error->hint),
 			 "Use ALTER SYSTEM SET to change server settings.");
+	return false;
+}
+
+static bool
+is_true(const char *text)
+{
+	ConsoleError error;
+	SqlValue value;
+
+	return sqlvalue_read(bytes_from_cstr(text), PG_BOOL, 0, &value, &error) &&
+		   value.number != 0;
+}
+
+/* Is it one of the names that clients use for UTC? */
+static bool
+is_utc(const char *zone)
+{
+	static const char *const names[] = {"UTC", "Etc/UTC", "GMT",  "Etc/GMT",
+										"0",   "+00:00",  "local"};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+		if (strcasecmp(zone, names[i]) == 0)
+			return true;
 	return false;
 }
 
@@ -723,12 +764,9 @@ begin_query(Portal *portal, ConsoleError *error)
 		prepared->is_query_busy = true;
 	}
 	else
-	{
-		Statement copy = *prepared->statement;
-
-		portal->query = sqlexec_prepare(prepared->session->executor, &copy,
-										portal->mcx, error);
-	}
+		portal->query =
+			sqlexec_prepare(prepared->session->executor, prepared->statement,
+							portal->mcx, error);
 	if (portal->member_rows != NULL)
 		portal->reader.member_pages = memberrows_pages(portal->member_rows);
 	if (control_hooks_have(MODULE_AUDIT) && !has_flag(portal, NAMES_KEYS))

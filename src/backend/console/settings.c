@@ -62,7 +62,8 @@ struct SessionSettings
 	const char *defaults[lengthof(known)]; /* in mcx; NULL: that of known[] */
 };
 
-static const char *quoted(MemContext *mcx, const char *text, char quote);
+static void set_query(Statement *s, Buf *text, const char *const *names,
+					  uint32_t n);
 static int find(const char *name);
 
 SessionSettings *
@@ -145,31 +146,29 @@ settings_restore(SessionSettings *settings, const SessionSettings *saved)
 	*settings = *saved;
 }
 
-const char *
-settings_query(MemContext *mcx, const char *name)
+void
+settings_query(MemContext *mcx, Statement *s)
 {
-	return name[0] == '\0' ?
-			   "SELECT name, value AS setting, description FROM settings ORDER BY name" :
-			   mcx_printf(mcx,
-						  "SELECT value AS %s FROM settings WHERE name = %s",
-						  quoted(mcx, name, '"'), quoted(mcx, name, '\''));
+	Buf text = {.mcx = mcx};
+
+	if (s->name[0] == '\0')
+	{
+		buf_printf(
+			&text,
+			"SELECT name, value, description FROM settings ORDER BY name");
+		set_query(s, &text, (const char *[]) {"name", "setting", "description"},
+				  3);
+		return;
+	}
+	buf_printf(&text, "SELECT value FROM settings WHERE name = ");
+	buf_put_quoted(&text, bytes_from_cstr(s->name), '\'', '\'');
+	set_query(s, &text, &s->name, 1);
 }
 
-static const char *
-quoted(MemContext *mcx, const char *text, char quote)
+void
+settings_key_query(MemContext *mcx, Statement *s)
 {
-	Buf out;
-
-	buf_init(&out, mcx);
-	buf_put_quoted(&out, bytes_from_cstr(text), quote, quote);
-	buf_put_u8(&out, 0);
-	return (const char *) out.data;
-}
-
-/* A query for SQLite that lists the keys and values of a range. */
-const char *
-settings_key_query(MemContext *mcx, const KeyRange *keys)
-{
+	const KeyRange *keys = &s->keys;
 	Buf text;
 
 	buf_init(&text, mcx);
@@ -183,8 +182,18 @@ settings_key_query(MemContext *mcx, const KeyRange *keys)
 		buf_put_hex(&text, keys->end);
 		buf_put_u8(&text, '\'');
 	}
-	buf_put_u8(&text, 0);
-	return (const char *) text.data;
+	set_query(s, &text, (const char *[]) {"key", "value"}, 2);
+}
+
+/* Give the statement a query for SQLite, whose n columns are text. */
+static void
+set_query(Statement *s, Buf *text, const char *const *names, uint32_t n)
+{
+	buf_put_u8(text, 0);
+	s->sqlite = (const char *) text->data;
+	s->columns = mcx_alloc(text->mcx, n * sizeof(*s->columns));
+	for (s->ncolumns = 0; s->ncolumns < n; s->ncolumns++)
+		s->columns[s->ncolumns] = (ConsoleColumn) {names[s->ncolumns], PG_TEXT};
 }
 
 static int

@@ -5,7 +5,7 @@
 #ifndef CONSOLE_SETTINGS_H
 #define CONSOLE_SETTINGS_H
 
-#include "common/keyrange.h"
+#include "console/sql.h"
 #include "utils/mmgr.h"
 
 typedef struct SessionSettings SessionSettings;
@@ -34,9 +34,11 @@ extern const SessionSettings *settings_save(const SessionSettings *settings,
 extern void settings_restore(SessionSettings *settings,
 							 const SessionSettings *saved);
 
-/* For SQLite: the value of a setting of the server; name empty: all of them. */
-extern const char *settings_query(MemContext *mcx, const char *name);
-/* For SQLite: GET. */
-extern const char *settings_key_query(MemContext *mcx, const KeyRange *keys);
+/*
+ * Give a statement its query and columns, in mcx: SHOW of one or all settings
+ * of the server, or GET.
+ */
+extern void settings_query(MemContext *mcx, Statement *s);
+extern void settings_key_query(MemContext *mcx, Statement *s);
 
 #endif /* CONSOLE_SETTINGS_H */

@@ -18,16 +18,17 @@ typedef struct ConsoleError
 	char message[512];
 	char detail[512]; /* empty: none */
 	char hint[512];
-	int position;	/* in characters of the statement, from 1; 0: none */
-	char name[256]; /* of what does not exist, to find its position; empty: not
-					   known */
-	ErrCode code;	/* of the write that has failed; ERR_NONE: none has */
+	int position; /* in characters of the statement, from 1; 0: none */
+	ErrCode code; /* of the write that has failed; ERR_NONE: none has */
 } ConsoleError;
 
 /* Set the error.  Returns false, so that a parser can end with it. */
 extern bool console_fail(ConsoleError *error, const char *sqlstate,
 						 const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
+
+/* Add a hint to an error that is set.  Returns false, too. */
+extern bool console_hint(ConsoleError *error, const char *hint);
 
 /*
  * A time as PostgreSQL writes it: a number of ms, or with a unit.  0 for NULL,
@@ -48,16 +49,19 @@ typedef enum PgType
 	PG_INT4 = 23,
 	PG_TEXT = 25,
 	PG_OID = 26,
-	PG_JSON = 114,
 	PG_FLOAT8 = 701,
 	PG_TEXT_ARRAY = 1009,
 	PG_VARCHAR = 1043,
+	PG_DATE = 1082,
+	PG_TIMESTAMP = 1114,
 	PG_TIMESTAMPTZ = 1184,
 	PG_NUMERIC = 1700,
 	PG_REGCLASS = 2205,
 
 	/* inside of queries and of the catalogue; no column of a result has them */
 	PG_REGPROC = 24,
+	PG_INT2_ARRAY = 1005,
+	PG_OID_ARRAY = 1028,
 	PG_INTERVAL = 1186,
 	PG_REGTYPE = 2206,
 	PG_REGNAMESPACE = 4089,

@@ -157,10 +157,8 @@ typedef struct Statement
 
 	/* SELECT, COPY, DECLARE */
 	const char *sqlite;
-	ConsoleColumn
-		*columns;	   /* type PG_UNKNOWN: SQLite knows it by its declaration */
-	uint32_t ncolumns; /* 0: "*" and the like: all by SQLite */
-	bool has_nested_join; /* FROM has a join in parentheses */
+	ConsoleColumn *columns;
+	uint32_t ncolumns;
 	bool has_csv;
 	bool has_header;
 
@@ -213,12 +211,6 @@ extern size_t sql_first_length(Bytes text);
 
 /* The offset of the first word, behind blanks and comments. */
 extern size_t sql_first_word(Bytes text);
-
-/*
- * The position of a name in a statement, in characters from 1; 0: it is not
- * there.  name: "a", or "t.a". is_quoted: whether it stands in double quotes.
- */
-extern int sql_name_position(Bytes text, const char *name, bool *is_quoted);
 
 /*
  * The end that GRANT ... UNTIL gives, in seconds since 1970; 0: none.  An

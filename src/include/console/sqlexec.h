@@ -34,12 +34,11 @@ extern SqlExec *sqlexec_open(ConsoleError *error);
 extern void sqlexec_close(SqlExec *executor);
 
 /*
- * Prepare a statement without running it.  The columns are complete afterwards
- * (statement->columns is filled in, allocated in mcx).  NULL with the error
- * set, with PostgreSQL's SQLSTATE and words: 42P01 for a table that does not
- * exist.
+ * Prepare a statement without running it.  The query borrows its columns.  NULL
+ * with the error set.
  */
-extern SqlExecQuery *sqlexec_prepare(SqlExec *executor, Statement *statement,
+extern SqlExecQuery *sqlexec_prepare(SqlExec *executor,
+									 const Statement *statement,
 									 MemContext *mcx, ConsoleError *error);
 
 /*

@@ -1,60 +1,51 @@
 /*
  * sqlfunctions.h
- *    The functions that a query may call, and what else the texts of the
- *    grammar expect of SQLite.
+ *    What the texts of the grammar expect of SQLite, and what the grammar has
+ *    to know of the tables.
  *
  * The grammar takes only functions of sqlfunctionlist.h, so none that SQLite
  * has besides can be reached by a client.  The SQL executor implements those
  * that SQLite lacks.  Values inside SQLite:
  *
  *  bool            0 and 1
- *  int, oid        integers; also regclass and its kind, which become names where a result shows them
- *  timestamptz     what pg_timestamptz() returns: its order is that of time
- *  interval        seconds, as a number
+ *  int, oid        integers; also regclass and its kind
+ *  float8          floating-point numbers
+ *  date, times     texts of timetext.h, whose order is that of time
+ *  numeric         a text: the byte 0xff, which no other text has, and "1.50"
+ *  interval        the same with its length in microseconds, and then its parts
  *  bytea           text in the form '\x6162'
  *  arrays          text in PostgreSQL's form: '{a,"b c"}'
  *  others          text
  *
- * Parameters are bound as texts; the grammar writes what makes values of them.
+ * The collation KEYTEXT_COLLATION compares the texts with 0xff by their
+ * numbers. Parameters are bound as texts; the grammar writes what makes values
+ * of them.
  *
  * LIKE is written without ESCAPE and means PostgreSQL's LIKE: case counts, and
- * \ escapes.  REGEXP is PostgreSQL's ~. The elements of an array are written as
- * json_each(pg_json(array)).  Tables lose the schemas pg_catalog and public;
+ * \ escapes.  REGEXP is PostgreSQL's ~.  The elements of an array are read with
+ * json_each().  Tables lose the schemas pg_catalog and public;
  * information_schema.tables becomes information_schema_tables.
  */
 #ifndef CONSOLE_SQLFUNCTIONS_H
 #define CONSOLE_SQLFUNCTIONS_H
 
 #include "console/console.h"
+#include "utils/mmgr.h"
 
-typedef struct SqlFunction
-{
-	const char *name; /* PostgreSQL's */
-	const char *sqlite_name;
-	int nargs;	 /* -1: one or more */
-	PgType type; /* PG_UNKNOWN: that of the arguments */
-} SqlFunction;
-
-/* The function with this name and number of arguments, or NULL. */
-extern const SqlFunction *sql_function(const char *name, uint32_t nargs);
-/* Is there a function of this name? */
-extern bool sql_has_function(const char *name);
-
-/* What the grammar has to know of a column, by its name alone. */
 typedef struct SqlColumn
 {
-	PgType type; /* PG_UNKNOWN: there is no such column, or several of different
-					types */
-	bool has_nulls; /* Then ORDER BY says where they go.  SQLite sorts such a
-					   column itself. */
+	const char *name;
+	PgType type;
+	bool is_hidden; /* * leaves it out */
+	bool is_sorted; /* the table gives its rows in this order; never NULL */
 } SqlColumn;
 
 /*
- * Set by the SQL executor, which knows the tables.  The grammar uses this hook
- * to write a constant next to a column in the form of the column's type
- * (is_leader = 't'), and to infer the types of parameters.  NULL: the grammar
- * does without.
+ * Set by the SQL executor.  Returns the columns of a table in mcx, with a last
+ * one whose name is NULL, or NULL if there is no such table.  schema is NULL if
+ * the query names none.  Without the hook, no table exists.
  */
-extern SqlColumn (*sql_column_hook)(const char *name);
+extern const SqlColumn *(*sql_table_hook)(const char *schema, const char *name,
+										  MemContext *mcx);
 
 #endif /* CONSOLE_SQLFUNCTIONS_H */

@@ -26,7 +26,7 @@ SELECT username, keys FROM effective_permissions;
 SELECT count(*) FROM (SELECT username FROM usage UNION SELECT name FROM traffic UNION SELECT name FROM accounts) t
 	WHERE username IS DISTINCT FROM 'alice';
 SELECT 'SELECT ' || quote_literal(relname) || ' AS "table", count(*) FROM ' || relname FROM pg_class
-	WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace AND relname NOT IN ('accounts', 'usage', 'traffic') ORDER BY relname
+	WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace AND relname NOT IN ('accounts', 'usage', 'traffic') ORDER BY relname
 \set ECHO none
 \t on
 \pset format unaligned

@@ -1,7 +1,6 @@
 /*
  * t_sqlexec.c
- *    Queries in SQLite's dialect: what they return, to whom, and that a long
- *    one pauses.
+ *    Queries: what they return, to whom, and that a long one pauses.
  */
 #include "server.h"
 
@@ -53,9 +52,9 @@ test_keys(void **state)
 		"/a/1 /b/1");
 	assert_rows("SELECT count(*), sum(version) FROM keys", "2|3");
 	assert_string_equal(
-		ask_with("SELECT value FROM keys WHERE key = ?1", "/b/1"), "three");
+		ask_with("SELECT value FROM keys WHERE key = $1", "/b/1"), "three");
 	assert_string_equal(
-		ask_with("SELECT value FROM keys WHERE mod_revision = ?1", "4"),
+		ask_with("SELECT value FROM keys WHERE mod_revision = $1", "4"),
 		"three");
 }
 
@@ -113,13 +112,25 @@ test_errors(void **state)
 				"42702 column reference \"key\" is ambiguous");
 	assert_rows("SELECT 1 UNION SELECT 1, 2",
 				"42601 each UNION query must have the same number of columns");
-	assert_rows("SELECT FROM", "42601 syntax error at or near \"FROM\"");
+	assert_rows("SELECT FROM keys", "42601 syntax error at or near \"FROM\"");
+}
+
+static const char *
+ask_sqlite(const char *sql)
+{
+	return answer_to(&(Statement) {.kind = STATEMENT_SELECT, .sqlite = sql},
+					 NULL);
 }
 
 /* What the grammar would never let through. */
 static void
 test_only_reads(void **state)
 {
+	static const char *const modules[] = {"dbstat", "json_tree", "jsonb_each",
+										  "jsonb_tree", "carray"};
+	ConsoleColumn column = {"rowid", PG_INT8};
+	Statement rowid = {
+		.sqlite = "SELECT rowid FROM keys", .columns = &column, .ncolumns = 1};
 	static const char *const refused[] = {
 		"ATTACH '/tmp/x' AS x",
 		"CREATE TABLE t(a)",
@@ -131,8 +142,6 @@ test_only_reads(void **state)
 		"BEGIN",
 		"VACUUM INTO '/tmp/x'",
 		"SELECT * FROM sqlite_schema",
-		"SELECT rowid FROM keys",
-		"SELECT 1 FROM users u ORDER BY u.oid",
 		"SELECT count(*) FROM SQLITE_SCHEMA",
 		"SELECT sqlite_version()",
 		"SELECT fts3_tokenizer('simple')",
@@ -145,22 +154,22 @@ test_only_reads(void **state)
 
 	for (size_t i = 0; i < lengthof(refused); i++)
 	{
-		const char *answer = ask(refused[i]);
+		const char *answer = ask_sqlite(refused[i]);
 
 		if (strncmp(answer, "42501 ", 6) != 0)
 			fail_msg("%s: %s", refused[i], answer);
 	}
-	assert_rows("DELETE FROM keys", "22000 table keys may not be modified");
-	assert_rows("SELECT * FROM dbstat",
-				"42P01 relation \"dbstat\" does not exist");
-	assert_rows("SELECT * FROM json_tree('1')",
-				"42P01 relation \"json_tree\" does not exist");
-	assert_rows("SELECT * FROM jsonb_each('1')",
-				"42P01 relation \"jsonb_each\" does not exist");
-	assert_rows("SELECT * FROM jsonb_tree('1')",
-				"42P01 relation \"jsonb_tree\" does not exist");
-	assert_rows("SELECT * FROM carray(1)",
-				"42P01 relation \"carray\" does not exist");
+	(void) ask_sqlite("DELETE FROM keys");
+	assert_non_null(strstr(error.detail, "table keys may not be modified"));
+	for (size_t i = 0; i < lengthof(modules); i++)
+	{
+		(void) ask_sqlite(mcx_printf(mcx, "SELECT * FROM %s('1')", modules[i]));
+		assert_non_null(strstr(error.detail, "no such table"));
+	}
+	put("a", "1");
+	assert_string_equal(answer_to(&rowid, NULL), "-");
+	assert_rows("SELECT rowid FROM keys",
+				"42703 column \"rowid\" does not exist");
 }
 
 /* Such a query needs a read barrier, and the audit names its target. */
@@ -168,7 +177,7 @@ static void
 test_reads_keys_in_any_spelling(void **state)
 {
 	static const char *const texts[] = {
-		"SELECT count(*) FROM \"KEYS\"",
+		"SELECT count(*) FROM \"keys\"",
 		"SELECT count(*) FROM (SELECT 'k' AS key) x JOIN keys USING (key)",
 		"SELECT count(*) FROM (SELECT 'k' AS key) x NATURAL JOIN history",
 	};
@@ -394,12 +403,8 @@ test_every_table(void **state)
 		const char *answer;
 
 		answer =
-			ask(mcx_printf(mcx, "SELECT count(*), count(\"%s\") FROM %s%s",
-						   table->columns[0].name,
-						   strcmp(table->schema, "information_schema") == 0 ?
-							   "information_schema_" :
-							   "",
-						   table->name));
+			ask(mcx_printf(mcx, "SELECT count(*), count(\"%s\") FROM %s.%s",
+						   table->columns[0].name, table->schema, table->name));
 		if (strchr(answer, ' ') != NULL)
 			fail_msg("%s: %s", table->name, answer);
 	}
@@ -413,7 +418,7 @@ test_every_table(void **state)
 				"0");
 	assert_rows(
 		"SELECT relname, relkind, relhasindex, tableoid FROM pg_catalog.pg_class WHERE oid = '20001'",
-		"keys|v|f|1259");
+		"keys|r|f|1259");
 	assert_rows(
 		"SELECT attname FROM pg_attribute WHERE attrelid = 20001 AND attnum > 4",
 		"version lease at username author_kind size");
@@ -421,7 +426,7 @@ test_every_table(void **state)
 		"SELECT description FROM pg_description WHERE objoid = 20001 AND objsubid = 0",
 		"Keys and their values.");
 	assert_rows(
-		"SELECT table_name FROM information_schema_tables WHERE table_schema = 'public' LIMIT 2",
+		"SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' LIMIT 2",
 		"keys history");
 }
 
@@ -446,214 +451,6 @@ test_secrets_in_options(void **state)
 		assert_string_equal(bytes_text(tables_without_secrets(
 								mcx, bytes_from_cstr(cases[i].text))),
 							cases[i].shown);
-}
-
-/* ---- functions ---- */
-
-typedef struct Case
-{
-	const char *expression;
-	const char *result;
-} Case;
-
-static void
-check(const Case *cases, size_t n)
-{
-	for (size_t i = 0; i < n; i++)
-	{
-		const char *answer =
-			ask(mcx_printf(mcx, "SELECT %s", cases[i].expression));
-
-		if (strcmp(answer, cases[i].result) != 0)
-			fail_msg("%s: %s, expected %s", cases[i].expression, answer,
-					 cases[i].result);
-	}
-}
-
-static void
-test_functions_of_text(void **state)
-{
-	static const Case cases[] = {
-		{"'abc' LIKE 'a%'", "1"},
-		{"'Abc' LIKE 'a%'", "0"},
-		{"'abc' LIKE '_b_'", "1"},
-		{"'\xc3\xa9' LIKE '_'", "1"},
-		{"'\xe2\x82\xac' LIKE '%__'", "0"},
-		{"'a\xe2\x82\xac' LIKE '%__'", "1"},
-		{"'a%c' LIKE 'a\\%c'", "1"},
-		{"'abc' LIKE 'a\\%c'", "0"},
-		{"'aXbXc' LIKE '%X%c'", "1"},
-		{"'ab' LIKE '%b%b'", "0"},
-		{"'' LIKE '%'", "1"},
-		{"'\\x2f61ff' LIKE '/a%'", "1"},
-		{"NULL LIKE 'a'", "-"},
-		{"'users' REGEXP '^(users)$'", "1"},
-		{"'x' REGEXP '('",
-		 "2201B invalid regular expression: missing closing parenthesis"},
-		{"'a' REGEXP '^((?1))'",
-		 "54001 regular expression is too complex for this text"},
-		{"quote_ident('abc')", "abc"},
-		{"quote_ident('A\"b')", "\"A\"\"b\""},
-		{"quote_literal('it''s')", "'it''s'"},
-		{"\"left\"('\xc3\xa9tat', 2)", "\xc3\xa9t"},
-		{"\"left\"('abc', -1)", "ab"},
-		{"\"right\"('abc', 2)", "bc"},
-		{"\"right\"('abc', -5)", ""},
-		{"split_part('a/b/c', '/', 2)", "b"},
-		{"split_part('a/b/c', '/', 4)", ""},
-		{"concat('a', NULL, 1)", "a1"},
-		{"starts_with('abc', 'ab')", "1"},
-		{"octet_length('\\x0001')", "2"},
-		{"encode('abc', 'base64')", "YWJj"},
-		{"encode('ab', 'base64')", "YWI="},
-		{"encode('\\x00ff', 'hex')", "00ff"},
-		{"decode('YWI=', 'base64')", "\\x6162"},
-		{"convert_from('\\x6162', 'UTF8')", "ab"},
-		{"pg_bool('t')", "1"},
-		{"pg_bool('of')", "0"},
-		{"pg_bool('x')", "22P02 invalid input syntax for type boolean: \"x\""},
-		{"pg_size_pretty(123456789)", "118 MB"},
-		{"pg_size_pretty(100)", "100 bytes"},
-		{"pg_size_pretty(9223372036854775807)", "8388608 TB"},
-		{"strpos('\xc3\xa9tat', 'a')", "3"},
-		{"strpos('abc', 'x')", "0"},
-		{"strpos('abc', '')", "1"},
-		{"strpos('abc', NULL)", "-"},
-		{"replace('a-b-', '-', '/*')", "a/*b/*"},
-		{"replace('abc', '', 'x')", "abc"},
-		{"replace('abc', 'x', '')", "abc"},
-		{"replace('aaa', 'aa', NULL)", "-"},
-		{"btrim('  a b ')", "a b"},
-		{"ltrim('xyabx', 'yx')", "abx"},
-		{"rtrim('xab\xc3\xa9x', 'x\xc3\xa9')", "xab"},
-		{"btrim('\xc3\xa9\xc3\xa9', '\xc3\xa9')", ""},
-		{"btrim(' a ', '')", " a "},
-		{"btrim('a', NULL)", "-"},
-	};
-
-	check(cases, lengthof(cases));
-}
-
-static void
-test_functions_of_arrays(void **state)
-{
-	static const Case cases[] = {
-		{"pg_array('a', 'b c', NULL, '', 'null', 1)",
-		 "{a,\"b c\",NULL,\"\",\"null\",1}"},
-		{"pg_array()", "{}"},
-		{"pg_json('{a,\"b \\\"c\",NULL,12,007}')",
-		 "[\"a\",\"b \\\"c\",null,12,\"007\"]"},
-		{"pg_json('1 2')", "[1,2]"},
-		{"pg_json('{}')", "[]"},
-		{"pg_element('{a,b}', 2)", "b"},
-		{"pg_element('{a,b}', 3)", "-"},
-		{"pg_element('{a,b}', -9223372036854775807 - 1)", "-"},
-		{"pg_element('7 8', 0)", "7"},
-		{"pg_array_cat('{a}', '{b,c}')", "{a,b,c}"},
-		{"pg_array_cat('{a}', 'b')", "{a,b}"},
-		{"array_to_string('{a,NULL,b}', ', ')", "a, b"},
-		{"string_to_array('a,b,', ',')", "{a,b,\"\"}"},
-		{"string_to_array('', ',')", "{}"},
-		{"array_upper('{a,b}', 1)", "2"},
-		{"array_upper('{}', 1)", "-"},
-		{"array_lower('{a}', 1)", "1"},
-		{"cardinality('{}')", "0"},
-		{"generate_series(1, 3)", "{1,2,3}"},
-		{"generate_series(3, 1, -2)", "{3,1}"},
-		{"generate_series(3, 1)", "{}"},
-		{"generate_series(1, 1000000000)",
-		 "54001 too many rows: generate_series() returns at most 100000"},
-		{"parse_ident('public.\"a.b\"')", "{public,a.b}"},
-		{"array_agg(value) FROM json_each('[1,\"x\"]')", "{1,x}"},
-		{"pg_array_sort('{b,10,NULL,9,\"a b\"}', 0)", "{9,10,\"a b\",b,NULL}"},
-		{"pg_array_sort('{1,2}', 1)", "{2,1}"},
-		{"pg_array_sort('{}', 0)", "{}"},
-		{"array_agg(key) FROM keys", "-"},
-		{"3 IN (SELECT value FROM json_each(pg_json('{1,3}')))", "1"},
-	};
-
-	check(cases, lengthof(cases));
-}
-
-static void
-test_functions_of_time(void **state)
-{
-	static const Case cases[] = {
-		{"pg_timestamptz('2026-12-23')", "2026-12-23 00:00:00.000+00"},
-		{"pg_timestamptz('2026-12-23T08:30:01.5Z')",
-		 "2026-12-23 08:30:01.500+00"},
-		{"pg_timestamptz('2026-12-23 08:30+01:30')",
-		 "2026-12-23 07:00:00.000+00"},
-		{"pg_timestamptz('1969-12-31 23:59:59.9-01')",
-		 "1970-01-01 00:59:59.900+00"},
-		{"pg_timestamptz('epoch')", "1970-01-01 00:00:00.000+00"},
-		{"pg_timestamptz('soon')",
-		 "22P02 invalid input syntax for type timestamp with time zone: \"soon\""},
-		{"now() = pg_timestamptz('now')", "1"},
-		{"pg_timestamptz('today') <= now()", "1"},
-		{"pg_interval('1 day 2 hours')", "93600"},
-		{"pg_interval('-00:05:00')", "-300"},
-		{"pg_interval('1.5 s')", "1.5"},
-		{"pg_interval('1 moon')",
-		 "22P02 invalid input syntax for type interval: \"1 moon\""},
-		{"pg_time_add(pg_timestamptz('2026-12-31'), pg_interval('1 day'))",
-		 "2027-01-01 00:00:00.000+00"},
-		{"pg_time_diff('2026-12-31', '2026-12-30')", "86400"},
-		{"to_timestamp(1.5)", "1970-01-01 00:00:01.500+00"},
-		{"to_timestamp(1e300)", "9999-12-31 23:59:59.999+00"},
-		{"extract('epoch', '1970-01-02')", "86400"},
-		{"extract('hour', 7200)", "2"},
-		{"extract('YEAR', '2026-12-23')", "2026"},
-		{"extract('moon', '2026-12-23')",
-		 "22P02 invalid input syntax: unrecognized unit \"moon\""},
-		{"date_trunc('week', '2026-12-23 08:00')",
-		 "2026-12-21 00:00:00.000+00"},
-		{"date_trunc('quarter', '2026-12-23 08:00')",
-		 "2026-10-01 00:00:00.000+00"},
-	};
-
-	check(cases, lengthof(cases));
-}
-
-static void
-test_functions_of_the_catalogue(void **state)
-{
-	static const Case cases[] = {
-		{"pg_regclass_in('pg_catalog.pg_class')", "1259"},
-		{"pg_regclass_in('keys')", "20001"},
-		{"pg_regclass_in('20001')", "20001"},
-		{"pg_regclass_in('kees')", "42P01 relation \"kees\" does not exist"},
-		{"to_regclass('kees')", "-"},
-		{"pg_regclass_out(20001)", "keys"},
-		{"pg_regtype_in('text[]')", "1009"},
-		{"format_type(23, -1)", "integer"},
-		{"pg_regtype_out(1009)", "text[]"},
-		{"to_regtype('hstore')", "-"},
-		{"pg_regproc_in('pg_catalog.array_in')", "750"},
-		{"pg_regproc_out(750)", "array_in"},
-		{"pg_regnamespace_out(2200)", "public"},
-		{"pg_regrole_in('alice')", "100000"},
-		{"pg_get_userbyid(100000)", "alice"},
-		{"pg_get_userbyid(10)", "root"},
-		{"pg_get_userbyid(100005)", "other"},
-		{"pg_get_userbyid(7)", "unknown (OID=7)"},
-		{"pg_table_is_visible(20001)", "1"},
-		{"col_description(20001, 1) LIKE 'The key%'", "1"},
-		{"obj_description(20001, 'pg_class')", "Keys and their values."},
-		{"current_setting('server_version_num')", "150000"},
-		{"current_setting('max_txn_ops')", "128"},
-		{"current_setting('x')",
-		 "42704 unrecognized configuration parameter \"x\""},
-		{"current_setting('x', 1)", "-"},
-		{"pg_current_user()", "tester"},
-		{"current_schemas(1)", "{pg_catalog,public}"},
-		{"pg_terminate_backend(1)",
-		 "0A000 not supported: pg_terminate_backend(); use KILL with the pid"},
-	};
-
-	add_people();
-	become("root");
-	check(cases, lengthof(cases));
 }
 
 /* ---- long queries ---- */
@@ -683,10 +480,9 @@ test_hidden_keys(void **state)
 	put_many();
 	add_people();
 	become("alice");
-	assert_rows(
-		"SELECT count(k.key) FROM json_each(pg_json(generate_series(1, 10000))) j "
-		"LEFT JOIN keys k ON k.key > '/k/' AND k.version <> j.value",
-		"0");
+	assert_rows("SELECT count(k.key) FROM generate_series(1, 10000) j "
+				"LEFT JOIN keys k ON k.key > '/k/' AND k.version <> j",
+				"0");
 }
 
 /*
@@ -842,11 +638,12 @@ test_limits(void **state)
 		 "53200 out of memory"},
 		{"length(x) FROM (WITH RECURSIVE t(x) AS (SELECT 'abcd' UNION ALL SELECT concat(x, x) FROM t) SELECT x FROM t) WHERE length(x) < 0",
 		 "54000 a value is too large"},
-		{"length(array_agg(" MEGABYTE ")) FROM pg_attribute, pg_class",
+		{"cardinality(array_agg(" MEGABYTE ")) FROM pg_attribute, pg_class",
 		 "54000 a value is too large"},
 		{"length(x || x) FROM (SELECT " TIMES_TEN(MEGABYTE) " AS x)",
 		 "54000 a value is too large"},
-		{"length(array_to_string(generate_series(1, 100000), " MEGABYTE "))",
+		{"length(array_to_string(ARRAY(SELECT generate_series(1, 100000)), " MEGABYTE
+		 "))",
 		 "54000 a value is too large"},
 		{"length(replace(" MEGABYTE ", '0', 'twenty characters...'))",
 		 "54000 a value is too large"},
@@ -883,13 +680,13 @@ static void
 ask_in_sandbox(void)
 {
 	static const Case cases[] = {
-		{"count(*), max(key) FROM keys WHERE value REGEXP '^v+$'",
+		{"count(*), max(key) FROM keys WHERE value ~ '^v+$'",
 		 "100000|/k/099999"},
-		{"count(*) FROM (SELECT DISTINCT key, value FROM keys ORDER BY mod_revision DESC)",
+		{"count(*) FROM (SELECT DISTINCT key, mod_revision FROM keys ORDER BY mod_revision DESC)",
 		 "100000"},
-		{"now() > '2020-01-01'", "1"},
-		{"to_timestamp(0) < '1971'", "1"},
-		{"count(*) > 20 FROM pg_class", "1"},
+		{"now() > '2020-01-01'", "t"},
+		{"to_timestamp(0) + interval '1 month' < '1971-01-01'", "t"},
+		{"count(*) > 20 FROM pg_class", "t"},
 	};
 
 	sandbox_enter(0, -1);
@@ -936,10 +733,6 @@ main(void)
 		TEST(test_sessions),
 		TEST(test_every_table),
 		TEST(test_secrets_in_options),
-		TEST(test_functions_of_text),
-		TEST(test_functions_of_arrays),
-		TEST(test_functions_of_time),
-		TEST(test_functions_of_the_catalogue),
 		TEST(test_hidden_keys),
 		TEST(test_pause),
 		TEST(test_end_early),

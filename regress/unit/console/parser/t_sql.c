@@ -11,7 +11,6 @@
 
 /* libraries */
 #include <cmocka.h>
-#include <sqlite3.h>
 
 /* lib and utils */
 #include "lib/buf.h"
@@ -28,23 +27,20 @@ static ConsoleError error;
 /* ---- doubles ---- */
 
 /* as the engine will tell from its tables */
-static SqlColumn
-column_double(const char *name)
+static const SqlColumn *
+table_double(const char *schema, const char *name, MemContext *unused)
 {
-	static const struct
-	{
-		const char *name;
-		SqlColumn column;
-	} columns[] = {
-		{"has_password", {PG_BOOL, false}}, {"version", {PG_INT8, false}},
-		{"key", {PG_TEXT, false}},			{"created", {PG_TIMESTAMPTZ, true}},
-		{"comment", {PG_TEXT, true}},		{"relation", {PG_REGCLASS, false}},
+	static const SqlColumn columns[] = {
+		{"key", PG_TEXT, .is_sorted = true},
+		{.name = "version", .type = PG_INT8},
+		{.name = "created", .type = PG_TIMESTAMPTZ},
+		{.name = "roles", .type = PG_TEXT_ARRAY},
+		{"relation", PG_REGCLASS, .is_hidden = true},
+		{.name = NULL},
 	};
 
-	for (size_t i = 0; i < lengthof(columns); i++)
-		if (strcmp(columns[i].name, name) == 0)
-			return columns[i].column;
-	return (SqlColumn) {PG_UNKNOWN, false};
+	return strcmp(name, "keys") == 0 || strcmp(name, "users") == 0 ? columns :
+																	 NULL;
 }
 
 static Statement *
@@ -53,184 +49,45 @@ parse(const char *text)
 	return sql_parse(bytes_from_cstr(text), NULL, 0, mcx, &error);
 }
 
-static void
-no_function(sqlite3_context *context, int n, sqlite3_value **values)
-{
-}
-
-static void
-no_step(sqlite3_context *context, int n, sqlite3_value **values)
-{
-}
-
-static void
-no_result(sqlite3_context *context)
-{
-}
-
-/* SQLite with functions that do nothing, and without tables */
-static sqlite3 *
-open_sqlite(void)
-{
-	sqlite3 *db;
-
-	assert_int_equal(sqlite3_open(":memory:", &db), SQLITE_OK);
-#define SQL_FUNCTION(name, nargs, type) \
-	sqlite3_create_function(db, #name, nargs, SQLITE_UTF8, NULL, no_function, \
-							NULL, NULL);
-#define SQL_INTERNAL(name, nargs, type) SQL_FUNCTION(name, nargs, type)
-#include "console/sqlfunctionlist.h"
-	sqlite3_create_function(db, "regexp", 2, SQLITE_UTF8, NULL, no_function,
-							NULL, NULL);
-	sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, NULL, NULL,
-							no_step, no_result);
-	return db;
-}
-
-/* Can SQLite read it?  It looks for tables after it has read the whole. */
-static void
-check_sqlite(sqlite3 *db, const char *sqlite)
-{
-	sqlite3_stmt *prepared = NULL;
-
-	if (sqlite3_prepare_v2(db, sqlite, -1, &prepared, NULL) != SQLITE_OK &&
-		strncmp(sqlite3_errmsg(db), "no such table: ", 15) != 0)
-		fail_msg("%s: %s", sqlite3_errmsg(db), sqlite);
-	sqlite3_finalize(prepared);
-}
-
 /* ---- queries ---- */
 
+/*
+ * What a query means is tested in t_answers.c.  Here are the forms that let
+ * SQLite narrow a scan, and the types that clients are told.
+ */
 static const struct
 {
 	const char *query;
-	const char *sqlite;
+	const char *sqlite;	 /* NULL: any */
 	const char *columns; /* name:type, with a blank between them */
 } queries[] = {
-	{"SELECT name, u.Key AS \"Key\" FROM users u WHERE name ~ '^a'",
-	 "SELECT \"name\" AS \"name\", \"u\".\"key\" AS \"Key\" FROM \"users\" AS \"u\" WHERE \"name\" REGEXP '^a'",
-	 "name:0 Key:0"},
-	/* names of schemas */
-	{"select * from pg_catalog.pg_class, information_schema.tables, public.keys k",
-	 "SELECT * FROM \"pg_class\", \"information_schema_tables\" AS \"tables\", \"keys\" AS \"k\"",
-	 ""},
-	{"table users", "SELECT * FROM \"users\"", ""},
+	{"SELECT u.Key AS \"Key\" FROM users u WHERE key LIKE 'a%' AND version > 1",
+	 "SELECT t1.\"key\" AS column1 FROM \"users\" AS t1 WHERE t1.\"key\" LIKE 'a%' AND t1.\"version\" > 1",
+	 "Key:25"},
 
-	/* parentheses only where they are needed */
-	{"select (1 + 2) * 3, (1 * 2) + 3, 1 - (2 - 3), - -1",
-	 "SELECT (1 + 2) * 3 AS \"?column?\", 1 * 2 + 3 AS \"?column?\", 1 - (2 - 3) AS \"?column?\", -(- 1) AS \"?column?\"",
-	 "?column?:23 ?column?:23 ?column?:23 ?column?:23"},
-	{"select 1 where not (true or false) and a = b is null",
-	 "SELECT 1 AS \"?column?\" WHERE NOT (1 OR 0) AND (\"a\" = \"b\") IS NULL",
-	 "?column?:23"},
-
-	/* a constant takes the form of the value beside it */
-	{"select 1 where has_password = 't' and 'no' <> has_password and key = 't'",
-	 "SELECT 1 AS \"?column?\" WHERE \"has_password\" = 1 AND 0 <> \"has_password\" AND \"key\" = 't'",
-	 "?column?:23"},
-	{"select case has_password when 'f' then 'x' end, version between '1' and 2, relation = 'keys' from t",
-	 "SELECT CASE \"has_password\" WHEN 0 THEN 'x' END AS \"case\", \"version\" BETWEEN 1 AND 2 AS \"?column?\", "
-	 "\"relation\" = pg_regclass_in('keys') AS \"?column?\" FROM \"t\"",
-	 "case:25 ?column?:16 ?column?:16"},
-	{"select created > now() - interval '5 min' from keys where created < '2026-01-01'",
-	 "SELECT \"created\" > pg_time_add(now(), - pg_interval('5 min')) AS \"?column?\" FROM \"keys\" "
-	 "WHERE \"created\" < pg_timestamptz('2026-01-01')",
-	 "?column?:16"},
-
-	/* casts; an object is a number inside, and a name outside */
-	{"select key::text, version::text, '12'::int, 'keys'::regclass, relation::oid, relation from t",
-	 "SELECT \"key\" AS \"key\", CAST(\"version\" AS TEXT) AS \"version\", 12 AS \"int4\", "
-	 "pg_regclass_out(pg_regclass_in('keys')) AS \"regclass\", \"relation\" AS \"relation\", "
-	 "pg_regclass_out(\"relation\") AS \"relation\" FROM \"t\"",
-	 "key:25 version:25 int4:23 regclass:25 relation:26 relation:25"},
-	{"select x from (select 'keys'::regclass as x) s",
-	 "SELECT pg_regclass_out(\"x\") AS \"x\" FROM (SELECT pg_regclass_in('keys') AS \"x\") AS \"s\"",
-	 "x:25"},
-	{"select cast(a as double precision), a::character varying(10), timestamptz 'now' from t",
-	 "SELECT CAST(\"a\" AS REAL) AS \"a\", CAST(\"a\" AS TEXT) AS \"a\", pg_timestamptz('now') AS \"timestamptz\" FROM \"t\"",
-	 "a:701 a:1043 timestamptz:1184"},
+	/* NULLS is written only where it makes a difference */
+	{"select key, created from keys order by key, 2, version desc, version nulls first limit all offset 2",
+	 "SELECT t1.\"key\" AS column1, t1.\"created\" AS column2 FROM \"keys\" AS t1 "
+	 "ORDER BY 1, 2 NULLS LAST, t1.\"version\" DESC NULLS FIRST, t1.\"version\" LIMIT -1 OFFSET 2",
+	 "key:25 created:1184"},
+	{"select 1 offset 2 rows fetch next 3 rows only",
+	 "SELECT 1 AS column1 LIMIT 3 OFFSET 2", "?column?:23"},
 
 	/* strings: bytes that are no text appear as in keys */
 	{"select E'a\\n\\x41\\101\\u00e4''\\'', $x$it's$x$, E'\\xff\\0'",
-	 "SELECT 'a\nAAä''''' AS \"?column?\", 'it''s' AS \"?column?\", '\\xff00' AS \"?column?\"",
+	 "SELECT 'a\nAAä''''' AS column1, 'it''s' AS column2, '\\xff00' AS column3",
 	 "?column?:25 ?column?:25 ?column?:25"},
 
-	/*
-	 * NULLS is written only where the order of SQLite differs, and a column may
-	 * be null
-	 */
-	{"select key, comment from keys order by key, 1 desc, comment, 2 desc, comment nulls first, lower(key)",
-	 "SELECT \"key\" AS \"key\", \"comment\" AS \"comment\" FROM \"keys\" ORDER BY \"key\", 1 DESC, "
-	 "\"comment\" NULLS LAST, 2 DESC NULLS FIRST, \"comment\", lower(\"key\") NULLS LAST",
-	 "key:0 comment:0"},
-	{"select key from keys limit all offset 2",
-	 "SELECT \"key\" AS \"key\" FROM \"keys\" LIMIT -1 OFFSET 2", "key:0"},
-
-	{"select 1 offset 2 rows fetch next 3 rows only",
-	 "SELECT 1 AS \"?column?\" LIMIT 3 OFFSET 2", "?column?:23"},
-
-	/* sets */
-	{"select u.name, r from users u, unnest(u.roles) r",
-	 "SELECT \"u\".\"name\" AS \"name\", \"r\".value AS \"r\" FROM \"users\" AS \"u\", json_each(pg_json(\"u\".\"roles\")) AS \"r\"",
-	 "name:0 r:25"},
-	{"select pos.n from generate_series(1, 3) pos(n)",
-	 "SELECT \"pos\".\"n\" AS \"n\" FROM (SELECT value AS \"n\" FROM json_each(pg_json(generate_series(1, 3)))) AS \"pos\"",
-	 "n:23"},
-	{"select name, unnest(roles) from users",
-	 "SELECT \"name\" AS \"name\", rows1 .value AS \"unnest\" FROM \"users\", json_each(pg_json(\"roles\")) AS rows1",
-	 "name:0 unnest:25"},
-	{"select 'a' = any(roles), version <> all('{1,2}') from users",
-	 "SELECT 'a' IN (SELECT CAST(value AS TEXT) FROM json_each(pg_json(\"roles\"))) AS \"?column?\", "
-	 "\"version\" NOT IN (SELECT value FROM json_each(pg_json('{1,2}'))) AS \"?column?\" FROM \"users\"",
-	 "?column?:16 ?column?:16"},
-	{"select array(select name from users order by 1), array[1, 2], roles[1] from users",
-	 "SELECT (SELECT coalesce(array_agg(\"name\"), '{}') FROM (SELECT \"name\" AS \"name\" FROM \"users\" ORDER BY 1)) "
-	 "AS \"array\", pg_array(1, 2) AS \"array\", pg_element(\"roles\", 1) AS \"roles\" FROM \"users\"",
-	 "array:1009 array:1009 roles:25"},
-
-	{"select array_agg(a order by a desc), string_agg(distinct a, ', '), string_agg(a, b order by a), count(a order by b) from t",
-	 "SELECT pg_array_sort(array_agg(\"a\"), 1) AS \"array_agg\", "
-	 "array_to_string(array_agg(DISTINCT \"a\"), ', ') AS \"string_agg\", "
-	 "array_to_string(pg_array_sort(array_agg(\"a\"), 0), \"b\") AS \"string_agg\", "
-	 "count(\"a\") AS \"count\" FROM \"t\"",
-	 "array_agg:1009 string_agg:25 string_agg:25 count:20"},
-
-	/* combinations */
-	{"select 1 union select 2 intersect select 3 order by 1",
-	 "SELECT 1 AS \"?column?\" UNION SELECT * FROM (SELECT 2 AS \"?column?\" INTERSECT SELECT 3 AS \"?column?\") "
-	 "ORDER BY 1 NULLS LAST",
-	 "?column?:23"},
-	{"(select null limit 1) union all (values (true))",
-	 "SELECT * FROM (SELECT NULL AS \"?column?\" LIMIT 1) UNION ALL VALUES (1)",
-	 "?column?:16"},
-	{"select 2 as x union values (1) order by x limit 1",
-	 "SELECT * FROM (SELECT 2 AS \"x\" UNION VALUES (1)) ORDER BY \"x\" NULLS LAST LIMIT 1",
-	 "x:23"},
-	{"with a(x) as (select has_password from users) select x from a where x",
-	 "WITH \"a\"(\"x\") AS (SELECT \"has_password\" AS \"has_password\" FROM \"users\") SELECT \"x\" AS \"x\" FROM \"a\" WHERE \"x\"",
-	 "x:0"},
-	{"select t.a from (values (1, 'x')) t(a, b)",
-	 "SELECT \"t\".\"a\" AS \"a\" FROM (WITH renamed(\"a\", \"b\") AS (VALUES (1, 'x')) SELECT * FROM renamed) AS \"t\"",
-	 "a:23"},
-
-	/* what * means is known for a sub-select, and not for a table */
-	{"select * from (select a = b as x, 'keys'::regclass from t) s",
-	 "SELECT \"s\".\"x\" AS \"x\", pg_regclass_out(\"s\".\"regclass\") AS \"regclass\" "
-	 "FROM (SELECT \"a\" = \"b\" AS \"x\", pg_regclass_in('keys') AS \"regclass\" FROM \"t\") AS \"s\"",
-	 "x:16 regclass:25"},
-	{"with a as (select version from keys) select a.*, * from a, t",
-	 "WITH \"a\" AS (SELECT \"version\" AS \"version\" FROM \"keys\") "
-	 "SELECT \"a\".\"version\" AS \"version\", * FROM \"a\", \"t\"",
-	 ""},
-	{"select * from (select 1 as a, 2 as a) s",
-	 "SELECT * FROM (SELECT 1 AS \"a\", 2 AS \"a\") AS \"s\"", ""},
-
-	/* names of columns */
-	{"select count(*), coalesce(a), exists(select 1), current_user, true, (select max(a) from t), a[1] as select from t",
-	 "SELECT count(*) AS \"count\", (\"a\") AS \"coalesce\", EXISTS (SELECT 1 AS \"?column?\") AS \"exists\", "
-	 "pg_current_user() AS \"current_user\", 1 AS \"bool\", (SELECT max(\"a\") AS \"max\" FROM \"t\") AS \"max\", "
-	 "pg_element(\"a\", 1) AS \"select\" FROM \"t\"",
-	 "count:20 coalesce:0 exists:16 current_user:19 bool:16 max:0 select:25"},
+	{"table users", NULL, "key:25 version:20 created:1184 roles:1009"},
+	{"select relation, relation::oid, created::date, created - created, array[1] from keys",
+	 NULL, "relation:25 relation:26 created:1082 ?column?:701 array:1009"},
+	{"select '1'::int::text, 1 + 3000000000, 1.5, null, timestamp '2020-01-01'",
+	 NULL, "text:25 ?column?:20 ?column?:1700 ?column?:25 timestamp:1114"},
+	{"select count(*), sum(1), sum(version), exists(select 1), current_user, (select max(key) from keys) from keys",
+	 NULL, "count:20 sum:20 sum:1700 exists:16 current_user:19 max:25"},
+	{"(select null limit 1) union all (values ('a'))", NULL, "?column?:25"},
+	{"with a(x) as (select 1 union select 2.5) select a.*, r from a, unnest(array[true]) r",
+	 NULL, "x:1700 r:16"},
 };
 
 static const char *
@@ -250,19 +107,16 @@ columns_of(const Statement *statement)
 static void
 test_queries(void **state)
 {
-	sqlite3 *db = open_sqlite();
-
 	for (size_t i = 0; i < lengthof(queries); i++)
 	{
 		Statement *statement = parse(queries[i].query);
 
 		if (statement == NULL)
 			fail_msg("%s: %s", queries[i].query, error.message);
-		assert_string_equal(statement->sqlite, queries[i].sqlite);
+		if (queries[i].sqlite != NULL)
+			assert_string_equal(statement->sqlite, queries[i].sqlite);
 		assert_string_equal(columns_of(statement), queries[i].columns);
-		check_sqlite(db, statement->sqlite);
 	}
-	sqlite3_close(db);
 }
 
 static void
@@ -273,7 +127,7 @@ test_parameters(void **state)
 
 	statement = sql_parse(
 		BYTES_LITERAL(
-			"select $2, $1 from keys where version > $1 and created < $3 "
+			"select $2, $1 + 1::bigint from keys where version > $1 and created < $3 "
 			"and key = $5 and $6::regclass = relation limit $4"),
 		types, lengthof(types), mcx, &error);
 	assert_non_null(statement);
@@ -285,9 +139,6 @@ test_parameters(void **state)
 	assert_int_equal(statement->parameters[3], PG_INT8);
 	assert_int_equal(statement->parameters[4], PG_TEXT);
 	assert_int_equal(statement->parameters[5], PG_TEXT);
-	assert_non_null(
-		strstr(statement->sqlite,
-			   "pg_regclass_in(?6) = \"relation\" LIMIT CAST(?4 AS INTEGER)"));
 }
 
 /* ---- what clients send ---- */
@@ -320,7 +171,6 @@ static const struct
 	{"ALTER USER alice PASSWORD 'SCRAM-", "22023"},
 	{"ALTER USER postgres PASSWORD 'SCRAM-", "22023"},
 	{"selec 1", "42601"},
-	{"select * from users where name similar to", "0A000"},
 	{"ALTER ROLE alice RENAME TO bob", "42601"},
 	{"GRANT READ ON keys TO admin", "42601"},
 	{"GRANT SELECT ON \"/a/b\" TO admin", "42601"},
@@ -331,7 +181,6 @@ static const struct
 	{"GRANT READ ON keys TO admin WHERE", "42601"},
 	{"CREATE POLICY p ON keys", "0A000"},
 	{"CALL grant_permission", "0A000"},
-	{"SELECT grant_permission(", "42883"},
 	{"EXPLAIN SELECT * FROM keys", "0A000"},
 	{"EXPLAIN ACCESS alice READ 'k'", "42601"},
 	{"EXPLAIN (ACCESS) SELECT", "0A000"},
@@ -346,7 +195,6 @@ static const struct
 static void
 test_recorded(void **state)
 {
-	sqlite3 *db = open_sqlite();
 	size_t len;
 	char *text = read_recorded(&len);
 	size_t nrefused = 0;
@@ -359,7 +207,10 @@ test_recorded(void **state)
 		Statement *statement =
 			sql_parse(bytes_make(at, bytes), NULL, 0, mcx, &error);
 
-		if (statement == NULL)
+		/* t_catalogue.c tries the queries, with the real tables */
+		if (statement == NULL && strcmp(error.sqlstate, "42P01") != 0 &&
+			strncasecmp(at, "select ", 7) != 0 &&
+			strncasecmp(at, "with ", 5) != 0)
 		{
 			if (nrefused == lengthof(refused) ||
 				strncmp(at, refused[nrefused].begin,
@@ -368,14 +219,11 @@ test_recorded(void **state)
 			assert_string_equal(error.sqlstate, refused[nrefused].sqlstate);
 			nrefused++;
 		}
-		else if (statement->sqlite != NULL)
-			check_sqlite(db, statement->sqlite);
 		at += bytes + 1;
 	}
 	assert_int_equal(n, 290);
 	assert_int_equal(nrefused, lengthof(refused));
 	free(text);
-	sqlite3_close(db);
 }
 
 /* ---- other statements ---- */
@@ -587,7 +435,7 @@ static const struct
 	const char *hint; /* its beginning */
 } errors[] = {
 	{"select ä, ö from from x", "42601", 18, "syntax error at or near \"from\"",
-	 ""},
+	 "The manual"},
 	{" selec 1", "42601", 2, "syntax error at or near \"selec\"",
 	 "Statements begin with SELECT"},
 	{"create role team-a", "42601", 17, "syntax error at or near \"-\"",
@@ -608,7 +456,7 @@ static const struct
 	 "The syntax is"},
 	{"compact 5-1", "42601", 10, "syntax error at or near \"-\"",
 	 "The syntax is"},
-	{"select 1 +", "42601", 11, "syntax error at end of input", ""},
+	{"select 1 +", "42601", 11, "syntax error at end of input", "The manual"},
 	{"select 1; select 2", "42601", 11,
 	 "cannot insert multiple commands into a prepared statement", ""},
 	{"select 'ä' || 'x", "42601", 15, "unterminated quoted string", ""},
@@ -620,19 +468,21 @@ static const struct
 	{"select \xff", "22021", 8, "invalid byte sequence for encoding \"UTF8\"",
 	 ""},
 	{"select load_extension('x')", "42883", 8,
-	 "function load_extension() does not exist", ""},
-	{"select lower()", "42883", 8,
-	 "function lower() does not exist with 0 arguments", ""},
+	 "function load_extension() does not exist", "The manual"},
+	{"select lower()", "42883", 8, "function lower() does not exist",
+	 "Check the number"},
 	{"select pg_array(1)", "42883", 8, "function pg_array() does not exist",
-	 ""},
-	{"select 1 # 2", "42883", 10, "operator does not exist: #", ""},
-	{"select 'x'::int", "22P02", 8, "invalid input syntax for type int4", ""},
-	{"select 1::money", "42704", 11, "type \"money\" does not exist", ""},
+	 "The manual"},
+	{"select 1 # 2", "42883", 10, "operator does not exist: #", "The manual"},
+	{"select 'x'::int", "22P02", 8, "invalid input syntax for type integer",
+	 "Write"},
+	{"select 1::money", "42704", 11, "type \"money\" does not exist",
+	 "The console has"},
 	{"select * from x.y", "3F000", 15, "schema \"x\" does not exist", ""},
 	{"select unnest(roles) || 'x' from users", "0A000", 8,
 	 "set-returning functions are not supported here", "Call it"},
-	{"select array_agg(a order by b) from t", "0A000", 29,
-	 "array_agg() can be sorted by its own argument only", ""},
+	{"select array_agg(key order by version) from keys", "0A000", 31,
+	 "array_agg() can be sorted by its own argument only", "Sort"},
 	{"select $0", "42P02", 8, "there is no such parameter", ""},
 	{"values (1), (2, 3)", "42601", 13,
 	 "VALUES lists must all be the same length", ""},
@@ -728,14 +578,16 @@ static void
 test_limits(void **state)
 {
 	check_refused("select ", "(", 100000, "");
-	check_refused("select ", "not ", 100000, "a");
+	check_refused("select ", "not ", 100000, "true");
+	check_refused("select ", "- ", 4000, mcx_printf(mcx, "%0100000d", 1));
+	check_refused("select ", "+", 400000, "1");
 	check_refused("select 1", "+1", 100000, "");
-	check_refused("select ", "a,", 400000, "a");
+	check_refused("select ", "1,", 400000, "1");
 	check_refused("select ", "(select ", 100000, "");
 	check_refused("select 1", " union select 1", 60000, "");
 	check_refused("select * from ", "(select * from ", 60000, "");
 	check_refused("select '", "x", SQL_MAX_BYTES, "'");
-	check_refused("select ", "case when a then ", 50000, "");
+	check_refused("select ", "case when true then ", 50000, "");
 
 	/* but long lists are fine */
 	for (size_t i = 0; i < 2; i++)
@@ -748,6 +600,30 @@ test_limits(void **state)
 			buf_printf(&buf, ", '%zu'", k);
 		buf_printf(&buf, ")");
 		assert_non_null(sql_parse(buf_bytes(&buf), NULL, 0, mcx, &error));
+	}
+}
+
+/* UNTIL has always counted so, although queries have real months. */
+static void
+test_until(void **state)
+{
+	static const struct
+	{
+		const char *text;
+		int64_t until_s;
+	} cases[] = {
+		{"12 months", 360 * 86400},
+		{"1 hour 1 hour", 7200},
+		{"1970-01-01 25:00", 90000},
+	};
+
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		int64_t until_s;
+
+		assert_true(sql_read_until(&(Statement) {.until = cases[i].text}, 0,
+								   &until_s, &error));
+		assert_int_equal(until_s, cases[i].until_s);
 	}
 }
 
@@ -776,7 +652,7 @@ static int
 setup(void **state)
 {
 	mcx = mcx_create(NULL, "test");
-	sql_column_hook = column_double;
+	sql_table_hook = table_double;
 	return 0;
 }
 
@@ -797,6 +673,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_statements, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_errors, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_until, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_first_length, setup, teardown),
 	};
 

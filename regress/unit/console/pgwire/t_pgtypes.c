@@ -38,6 +38,8 @@ static const Pair pairs[] = {
 	{PG_BYTEA, "\\x00ff0a", BYTES_LITERAL("\0\xff\n")},
 	{PG_BYTEA, "\\x", BYTES_LITERAL("")},
 	{PG_TEXT, "k\xc3\xa4se", BYTES_LITERAL("k\xc3\xa4se")},
+	{PG_DATE, "1999-12-31", BYTES_LITERAL("\xff\xff\xff\xff")},
+	{PG_DATE, "2000-02-01", BYTES_LITERAL("\0\0\0\x1f")},
 	{PG_TIMESTAMPTZ, "2000-01-01 00:00:00+00",
 	 BYTES_LITERAL("\0\0\0\0\0\0\0\0")},
 	{PG_TIMESTAMPTZ, "1999-12-31 23:59:59.999999+00",
@@ -149,7 +151,8 @@ test_refused(void **state)
 		{PG_BYTEA, "\\x0g", BYTES_EMPTY},
 		{PG_TIMESTAMPTZ, "2024-13-01 00:00:00+00",
 		 BYTES_LITERAL("\x7f\xff\xff\xff\xff\xff\xff\xff")},
-		{PG_TIMESTAMPTZ, "2024-01-01", BYTES_LITERAL("\x80\0\0\0\0\0\0\0")},
+		{PG_DATE, "2024-02-30", BYTES_LITERAL("\x7f\xff\xff\xff")},
+		{PG_TIMESTAMPTZ, "2024-01", BYTES_LITERAL("\x80\0\0\0\0\0\0\0")},
 		{PG_TEXT_ARRAY, "{a", BYTES_LITERAL("\0\0\0\2\0\0\0\0\0\0\0\x19")},
 		{PG_TEXT_ARRAY, "{{a},{b}}",
 		 BYTES_LITERAL("\0\0\0\1\0\0\0\0\0\0\0\x17\0\0\0\0\0\0\0\1")},
@@ -158,7 +161,7 @@ test_refused(void **state)
 		{PG_NUMERIC, "1e5", BYTES_LITERAL("\0\1\0\0\0\0\0\0")},
 		{PG_NUMERIC, ".", BYTES_LITERAL("\0\1\x7f\xff\0\0\0\0\0\1")},
 		{PG_NUMERIC, "1.2.3", BYTES_LITERAL("\0\1\0\0\0\0\0\0\x27\x10")},
-		{(PgType) 1082, "2024-01-01", BYTES_LITERAL("\0\0\0\0")},
+		{(PgType) 1083, "08:00:00", BYTES_LITERAL("\0\0\0\0")},
 	};
 
 	for (size_t i = 0; i < lengthof(texts); i++)

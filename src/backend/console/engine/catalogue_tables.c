@@ -4,8 +4,7 @@
  *    comments.
  *
  * All of it is made from the descriptions of the tables (tables_get()), while
- * it is read.  The tables are shown as views, because clients do not query the
- * indexes and constraints of views.
+ * it is read.
  */
 #include "server.h"
 
@@ -37,7 +36,7 @@ catalogue_namespace(RowScan *scan, void *row)
 	return ROW_FOUND;
 }
 
-/* The next row of pg_class.  Every table appears as a view. */
+/* The next row of pg_class. */
 RowStep
 catalogue_class(RowScan *scan, void *row)
 {
@@ -56,10 +55,10 @@ catalogue_class(RowScan *scan, void *row)
 	r->relowner = row_number(OID_OWNER);
 	r->reltuples = row_number(-1);
 	r->relpersistence = row_literal("p");
-	r->relkind = row_literal("v");
+	r->relkind = row_literal("r");
 	r->relnatts = row_number(table->ncolumns);
 	r->relispopulated = row_number(1);
-	r->relreplident = row_literal("n");
+	r->relreplident = row_literal("d");
 	return ROW_FOUND;
 }
 
@@ -157,19 +156,20 @@ catalogue_description(RowScan *scan, void *row)
 	return ROW_END;
 }
 
-/* The next row of pg_views. */
+/* The next row of pg_tables. */
 RowStep
-catalogue_views(RowScan *scan, void *row)
+catalogue_tables(RowScan *scan, void *row)
 {
-	struct pg_views_row *r = row;
+	struct pg_tables_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = tables_get(s->i++);
 
 	if (table == NULL)
 		return ROW_END;
+	catalogue_clear_row(scan, row);
 	r->schemaname = row_literal(table->schema);
-	r->viewname = row_literal(table->name);
-	r->viewowner = row_literal(CATALOGUE_OWNER);
+	r->tablename = row_literal(table->name);
+	r->tableowner = row_literal(CATALOGUE_OWNER);
 	return ROW_FOUND;
 }
 
@@ -203,7 +203,7 @@ catalogue_info_tables(RowScan *scan, void *row)
 	r->table_catalog = row_literal(CATALOGUE_DATABASE);
 	r->table_schema = row_literal(table->schema);
 	r->table_name = row_literal(table->name);
-	r->table_type = row_literal("VIEW");
+	r->table_type = row_literal("BASE TABLE");
 	r->is_insertable_into = row_literal("NO");
 	r->is_typed = row_literal("NO");
 	return ROW_FOUND;

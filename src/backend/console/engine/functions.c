@@ -1,6 +1,6 @@
 /*
  * functions.c
- *    Makes PostgreSQL's functions known to SQLite.
+ *    Arguments, results and errors of the functions that SQLite calls.
  */
 #include "server.h"
 
@@ -14,72 +14,8 @@
 #include "functions.h"
 #include "sqlexec_internal.h"
 
-typedef struct Function
-{
-	const char *name;
-	int nargs;
-	void (*call)(sqlite3_context *context, int n, sqlite3_value **args);
-} Function;
-
-/* an aggregate has other functions */
-#define fn_array_agg NULL
-
-static const Function functions[] = {
-	{"like", 2, fn_like},
-	{"regexp", 2, fn_regexp},
-#define SQL_FUNCTION(name, nargs, type) {#name, nargs, fn_##name},
-#define SQL_INTERNAL(name, nargs, type) SQL_FUNCTION(name, nargs, type)
-#include "console/sqlfunctionlist.h"
-};
-
-/*
- * SQLite's own functions that a query may call; it counts two operators as such
- */
-static const char *const builtins[] = {
-	"->",
-	"->>",
-#define SQL_BUILTIN(name, nargs, type, sqlite_name) sqlite_name,
-#include "console/sqlfunctionlist.h"
-};
-
-/*
- * Register all functions.  They read *view at each call.  Returns a result code
- * of SQLite.
- */
-int
-functions_register(sqlite3 *db, const RowView *const *view)
-{
-	/* SQLite does not write there */
-	void *arg = (void *) (uintptr_t) view;
-	int rc = sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, arg, NULL,
-									 fn_array_agg_step, fn_array_agg_final);
-
-	for (size_t i = 0; i < lengthof(functions) && rc == SQLITE_OK; i++)
-	{
-		const Function *f = &functions[i];
-
-		if (f->call != NULL)
-			rc = sqlite3_create_function(db, f->name, f->nargs, SQLITE_UTF8,
-										 arg, f->call, NULL, NULL);
-	}
-	return rc;
-}
-
-bool
-functions_is_listed(const char *name)
-{
-	for (size_t i = 0; i < lengthof(functions); i++)
-	{
-		if (strcmp(functions[i].name, name) == 0)
-			return true;
-	}
-	for (size_t i = 0; i < lengthof(builtins); i++)
-	{
-		if (strcmp(builtins[i], name) == 0)
-			return true;
-	}
-	return false;
-}
+/* that of the last fn_raise() */
+static ConsoleError raised;
 
 const RowView *
 fn_view(sqlite3_context *context)
@@ -144,14 +80,30 @@ fn_append(sqlite3_context *context, Buf *out, Bytes text)
 	return false;
 }
 
+/* SQLite itself never gives this result code. */
 void
-fn_fail(sqlite3_context *context, const char *format, ...)
+fn_raise(sqlite3_context *context, const ConsoleError *error)
 {
-	char text[512];
+	raised = *error;
+	sqlite3_result_error_code(context, SQLITE_CONSTRAINT_FUNCTION);
+}
+
+void
+fn_fail(sqlite3_context *context, const char *sqlstate, const char *format, ...)
+{
+	ConsoleError error;
+	char text[sizeof(error.message)];
 	va_list args;
 
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	sqlite3_result_error(context, text, -1);
+	(void) console_fail(&error, sqlstate, "%s", text);
+	fn_raise(context, &error);
+}
+
+const ConsoleError *
+functions_raised_error(void)
+{
+	return &raised;
 }

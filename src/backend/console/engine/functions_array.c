@@ -13,7 +13,7 @@
 #include "lib/jsontext.h"
 
 /* this layer and below */
-#include "arraytext.h"
+#include "console/arraytext.h"
 #include "functions.h"
 
 /* of generate_series(), and of array_agg() */
@@ -23,9 +23,9 @@
 static void add_value(Buf *out, sqlite3_value *value);
 static void add_elements(Buf *out, sqlite3_value *value);
 static int64_t count_elements(sqlite3_value *value);
-static void put_json(Buf *out, Bytes element);
-static bool is_json_number(Bytes element);
-static int compare_elements(const void *a, const void *b);
+static int compare_texts(const void *a, const void *b);
+static int compare_integers(const void *a, const void *b);
+static bool give_joined(sqlite3_context *context, sqlite3_value **args);
 static void give_words(sqlite3_context *context, const char *const *words,
 					   size_t n);
 
@@ -48,6 +48,8 @@ fn_pg_array_cat(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	Buf out;
 
+	if (fn_is_null(args[0]) && fn_is_null(args[1]))
+		return;
 	buf_init(&out, NULL);
 	add_elements(&out, args[0]);
 	add_elements(&out, args[1]);
@@ -91,8 +93,13 @@ fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 	Buf out;
 
 	Assert(n >= 2);
-	if (fn_is_null(args[0]) || fn_is_null(args[1]))
+	if (fn_is_null(args[0]))
 		return;
+	if (fn_is_null(args[1]))
+	{
+		fn_fail(context, "0A000", "the separator must not be NULL");
+		return;
+	}
 	buf_init(&out, NULL);
 	while (text.len > 0)
 	{
@@ -150,7 +157,8 @@ fn_parse_ident(sqlite3_context *context, int n, sqlite3_value **args)
 /* ---- reading arrays ---- */
 
 /*
- * pg_json(array): the array as JSON, so that json_each() can list its elements.
+ * pg_json(array, instead): the array as JSON, so that json_each() can list its
+ * elements.  If it is NULL, the result is the second argument.
  */
 void
 fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
@@ -159,22 +167,28 @@ fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes element;
 	Buf out;
 
-	Assert(n >= 1);
+	Assert(n == 2);
 	if (fn_is_null(args[0]))
+	{
+		sqlite3_result_value(context, args[1]);
 		return;
+	}
 	buf_init(&out, NULL);
 	arraytext_open(&reader, fn_text(args[0]));
 	while (arraytext_next(&reader, &element))
 	{
 		buf_put_u8(&out, out.len == 0 ? '[' : ',');
-		put_json(&out, element);
+		if (element.data == NULL)
+			buf_printf(&out, "null");
+		else
+			jsontext_put_string(&out, element);
 	}
 	arraytext_close(&reader);
 	buf_printf(&out, out.len == 0 ? "[]" : "]");
 	fn_give(context, &out);
 }
 
-/* Arrays count from 1, int2vector and oidvector from 0. */
+/* array[i], counted from 1 */
 void
 fn_pg_element(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -185,11 +199,9 @@ fn_pg_element(sqlite3_context *context, int n, sqlite3_value **args)
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	arraytext_open(&reader, fn_text(args[0]));
-	if (!reader.is_vector && i >= 0)
-		i--;
-	while (i >= 0 && arraytext_next(&reader, &element))
+	while (i > 0 && arraytext_next(&reader, &element))
 	{
-		if (i-- == 0 && element.data != NULL)
+		if (--i == 0 && element.data != NULL)
 			fn_give_text(context, element);
 	}
 	arraytext_close(&reader);
@@ -200,7 +212,7 @@ void
 fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	MemContext *mcx = mcx_create(NULL, "sorted array");
-	bool is_descending = sqlite3_value_int(args[1]) != 0;
+	bool is_descending = sqlite3_value_int(args[2]) != 0;
 	Bytes *elements = NULL;
 	uint32_t cap = 0;
 	uint32_t nelements = 0;
@@ -214,7 +226,7 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 		while (arraytext_next(&reader, &element))
 		{
 			array_reserve(mcx, elements, cap, nelements + 1);
-			/* strtoll() needs the zero byte */
+			/* atoll() needs the zero byte */
 			elements[nelements++] =
 				element.data == NULL ?
 					BYTES_EMPTY :
@@ -223,7 +235,9 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 		}
 		arraytext_close(&reader);
 		if (nelements > 0)
-			qsort(elements, nelements, sizeof(*elements), compare_elements);
+			qsort(elements, nelements, sizeof(*elements),
+				  sqlite3_value_int(args[1]) != 0 ? compare_integers :
+													compare_texts);
 		buf_init(&out, NULL);
 		for (uint32_t i = 0; i < nelements; i++)
 		{
@@ -238,31 +252,48 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 	mcx_destroy(mcx);
 }
 
-/* Numbers by their value, before texts by their bytes, and NULL last. */
+/* NULL comes last. */
 static int
-compare_elements(const void *a, const void *b)
+compare_texts(const void *a, const void *b)
 {
 	const Bytes *x = a;
 	const Bytes *y = b;
-	bool x_is_number = x->data != NULL && is_json_number(*x);
-	bool y_is_number = y->data != NULL && is_json_number(*y);
 
 	if (x->data == NULL || y->data == NULL)
 		return (x->data == NULL) - (y->data == NULL);
-	if (x_is_number && y_is_number)
-	{
-		long long i = strtoll((const char *) x->data, NULL, 10);
-		long long k = strtoll((const char *) y->data, NULL, 10);
-
-		return (i > k) - (i < k);
-	}
-	return x_is_number != y_is_number ? y_is_number - x_is_number :
-										bytes_compare(*x, *y);
+	return bytes_compare(*x, *y);
 }
 
-/* array_to_string(array, separator); NULL elements are left out. */
+static int
+compare_integers(const void *a, const void *b)
+{
+	const char *x = (const char *) ((const Bytes *) a)->data;
+	const char *y = (const char *) ((const Bytes *) b)->data;
+
+	if (x == NULL || y == NULL)
+		return compare_texts(a, b);
+	return (atoll(x) > atoll(y)) - (atoll(x) < atoll(y));
+}
+
+/* array_to_string(array, separator) */
 void
 fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	if (!fn_is_null(args[0]) && !fn_is_null(args[1]))
+		(void) give_joined(context, args);
+}
+
+/* The same for string_agg(), which gives NULL if no row has a value. */
+void
+fn_pg_array_join(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	if (!fn_is_null(args[0]) && !give_joined(context, args))
+		sqlite3_result_null(context);
+}
+
+/* Join the elements that are not NULL.  Returns whether there were any. */
+static bool
+give_joined(sqlite3_context *context, sqlite3_value **args)
 {
 	Bytes separator = fn_text(args[1]);
 	ArrayReader reader;
@@ -271,9 +302,6 @@ fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 	bool is_first = true;
 	bool is_good = true;
 
-	Assert(n >= 2);
-	if (fn_is_null(args[0]) || fn_is_null(args[1]))
-		return;
 	buf_init(&out, NULL);
 	arraytext_open(&reader, fn_text(args[0]));
 	while (is_good && arraytext_next(&reader, &element))
@@ -287,6 +315,7 @@ fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 	arraytext_close(&reader);
 	if (is_good)
 		fn_give(context, &out);
+	return !is_first;
 }
 
 void
@@ -307,12 +336,6 @@ fn_array_length(sqlite3_context *context, int n, sqlite3_value **args)
 }
 
 void
-fn_array_upper(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	fn_array_length(context, n, args);
-}
-
-void
 fn_array_lower(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	if (!fn_is_null(args[0]) && count_elements(args[0]) > 0 &&
@@ -329,6 +352,12 @@ fn__pg_expandarray(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- sets ---- */
 
+void
+fn_unnest(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	sqlite3_result_value(context, args[0]);
+}
+
 /*
  * generate_series(first, last [, step]): the result is an array of at most
  * MAX_ROWS numbers.
@@ -341,20 +370,20 @@ fn_generate_series(sqlite3_context *context, int n, sqlite3_value **args)
 	int64_t step = n == 3 ? sqlite3_value_int64(args[2]) : 1;
 	Buf out;
 
+	if (fn_is_null(args[0]) || fn_is_null(args[1]) || fn_is_null(args[n - 1]))
+		return;
 	buf_init(&out, NULL);
 	if (step == 0)
 	{
-		fn_fail(context, "step size cannot equal zero");
+		fn_fail(context, "22023", "step size cannot equal zero");
 		return;
 	}
-	if (fn_is_null(args[0]) || fn_is_null(args[1]))
-		last = step > 0 ? INT64_MIN : INT64_MAX;
 	for (uint32_t rows = 0; step > 0 ? i <= last : i >= last; rows++)
 	{
 		if (rows == MAX_ROWS)
 		{
 			buf_free(&out);
-			fn_fail(context,
+			fn_fail(context, "54001",
 					"too many rows: generate_series() returns at most %d",
 					MAX_ROWS);
 			return;
@@ -405,7 +434,7 @@ add_value(Buf *out, sqlite3_value *value)
 	arraytext_add(out, fn_is_null(value) ? NULL : &text);
 }
 
-/* Add a value, or all elements if it is an array. */
+/* Add all elements of an array, which may be NULL. */
 static void
 add_elements(Buf *out, sqlite3_value *value)
 {
@@ -415,11 +444,6 @@ add_elements(Buf *out, sqlite3_value *value)
 
 	if (fn_is_null(value))
 		return;
-	if (text.len == 0 || text.data[0] != '{')
-	{
-		arraytext_add(out, &text);
-		return;
-	}
 	arraytext_open(&reader, text);
 	while (arraytext_next(&reader, &element))
 		arraytext_add(out, element.data == NULL ? NULL : &element);
@@ -438,35 +462,6 @@ count_elements(sqlite3_value *value)
 		count++;
 	arraytext_close(&reader);
 	return count;
-}
-
-/* Numbers stay numbers, so that they are equal to those of a table. */
-static void
-put_json(Buf *out, Bytes element)
-{
-	if (element.data == NULL)
-		buf_printf(out, "null");
-	else if (is_json_number(element))
-		buf_append(out, element.data, element.len);
-	else
-		jsontext_put_string(out, element);
-}
-
-/* A whole number without leading zeros, which a text may have. */
-static bool
-is_json_number(Bytes element)
-{
-	size_t i = element.len > 1 && element.data[0] == '-';
-
-	if (element.len == 0 || element.len > 18 ||
-		(element.data[i] == '0' && element.len > 1))
-		return false;
-	for (; i < element.len; i++)
-	{
-		if (element.data[i] < '0' || element.data[i] > '9')
-			return false;
-	}
-	return true;
 }
 
 /* Set the function's result to an array of these words. */

@@ -105,7 +105,7 @@ fn_pg_regclass_in(sqlite3_context *context, int n, sqlite3_value **args)
 	if (pass_number(context, args[0]))
 		return;
 	if (find_table(name) == NULL)
-		fn_fail(context, "relation \"%.*s\" does not exist",
+		fn_fail(context, "42P01", "relation \"%.*s\" does not exist",
 				(int) size_min(name.len, 100), (const char *) name.data);
 	else
 		fn_to_regclass(context, n, args);
@@ -180,7 +180,7 @@ fn_pg_regtype_in(sqlite3_context *context, int n, sqlite3_value **args)
 	if (pass_number(context, args[0]))
 		return;
 	if (find_type(name) == NULL)
-		fn_fail(context, "type \"%.*s\" does not exist",
+		fn_fail(context, "42704", "type \"%.*s\" does not exist",
 				(int) size_min(name.len, 100), (const char *) name.data);
 	else
 		fn_to_regtype(context, n, args);
@@ -222,7 +222,7 @@ fn_pg_regproc_in(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, type->input);
 		return;
 	}
-	fn_fail(context, "function \"%.*s\" does not exist",
+	fn_fail(context, "42883", "function \"%.*s\" does not exist",
 			(int) size_min(name.len, 100), (const char *) name.data);
 }
 
@@ -265,7 +265,7 @@ fn_pg_regnamespace_in(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, catalogue_schema_oid(schemas[i]));
 		return;
 	}
-	fn_fail(context, "schema \"%.*s\" does not exist",
+	fn_fail(context, "3F000", "schema \"%.*s\" does not exist",
 			(int) size_min(name.len, 100), (const char *) name.data);
 }
 
@@ -300,7 +300,7 @@ fn_pg_regrole_in(sqlite3_context *context, int n, sqlite3_value **args)
 			 row_access_role(fn_view(context), name))
 		sqlite3_result_int64(context, catalogue_role_oid(v, name));
 	else
-		fn_fail(context, "role \"%.*s\" does not exist",
+		fn_fail(context, "42704", "role \"%.*s\" does not exist",
 				(int) size_min(name.len, 100), (const char *) name.data);
 }
 
@@ -383,8 +383,8 @@ fn_current_setting(sqlite3_context *context, int n, sqlite3_value **args)
 	if (value != NULL)
 		fn_give_text(context, bytes_from_cstr(value));
 	else if (n == 1 || sqlite3_value_int(args[1]) == 0)
-		fn_fail(context, "unrecognized configuration parameter \"%.100s\"",
-				name);
+		fn_fail(context, "42704",
+				"unrecognized configuration parameter \"%.100s\"", name);
 	mcx_destroy(mcx);
 }
 
@@ -429,7 +429,7 @@ fn_pg_postmaster_start_time(sqlite3_context *context, int n,
 #define REFUSED(name, instead) \
 	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
 	{ \
-		fn_fail(context, "not supported: " #name "(); use " instead); \
+		fn_fail(context, "0A000", "not supported: " #name "(); use " instead); \
 	}
 
 REFUSED(pg_cancel_backend, "KILL with the pid")

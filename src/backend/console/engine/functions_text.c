@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* system */
+#include <ctype.h>
 #include <strings.h>
 
 /* lib and utils */
@@ -17,12 +18,18 @@
 #include "common/keytext.h"
 #include "fiber.h"
 #include "functions.h"
+#include "storedvalue.h"
 
 #define STEPS_BETWEEN_RESTS 100000
 
+static RegexpResult search(sqlite3_context *context, sqlite3_value **args,
+						   int pattern_index, Bytes *group);
+static Regexp *compile(sqlite3_context *context, Bytes pattern,
+					   bool needs_group);
+static bool is_portable(Bytes pattern, bool needs_group, bool *has_group);
+static bool is_named_class(const char *text);
 static size_t character_at(Bytes text, size_t at);
 static size_t last_character(Bytes text);
-static size_t count_characters(Bytes text);
 static size_t offset_of_character(Bytes text, size_t number);
 static bool is_format(sqlite3_value *value, const char *name);
 
@@ -35,46 +42,45 @@ static bool is_format(sqlite3_value *value, const char *name);
 void
 fn_like(sqlite3_context *context, int n, sqlite3_value **args)
 {
+	const Bytes pattern = fn_text(args[0]);
+	size_t end = pattern.len;
 	Buf buf;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
+	while (end > 0 && pattern.data[end - 1] == '\\')
+		end--;
+	if ((pattern.len - end) % 2 != 0)
+	{
+		fn_fail(context, "22025",
+				"LIKE pattern must not end with escape character");
+		return;
+	}
 	buf_init(&buf, NULL);
-	sqlite3_result_int(context,
-					   like_matches(fn_text(args[0]),
-									keytext_bytes(fn_text(args[1]), &buf),
-									fiber_rest));
+	sqlite3_result_int(
+		context, like_matches(pattern, keytext_bytes(fn_text(args[1]), &buf),
+							  fiber_rest));
 	buf_free(&buf);
 }
 
-/*
- * "text ~ pattern" is regexp(pattern, text).  SQLite keeps the compiled pattern
- * as long as it is the same.
- */
+/* "text ~ pattern" is regexp(pattern, text). */
 void
 fn_regexp(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Regexp *regexp = sqlite3_get_auxdata(context, 0);
-	bool is_new = regexp == NULL;
-	char problem[REGEXP_PROBLEM_BYTES];
-	RegexpResult result;
+	const RegexpResult result = search(context, args, 0, NULL);
 
-	if (fn_is_null(args[0]) || fn_is_null(args[1]))
-		return;
-	if (is_new)
-		regexp = regexp_compile(fn_text(args[0]), REGEXP_UTF8, problem);
-	if (regexp == NULL)
-	{
-		fn_fail(context, "invalid regular expression: %s", problem);
-		return;
-	}
-	result = regexp_search(regexp, fn_text(args[1]), NULL, fiber_rest);
-	if (result == REGEXP_FAILED)
-		fn_fail(context, "regular expression is too complex for this text");
-	else
+	if (result != REGEXP_FAILED)
 		sqlite3_result_int(context, result == REGEXP_MATCH);
-	if (is_new)
-		sqlite3_set_auxdata(context, 0, regexp, regexp_free);
+}
+
+/* substring(text FROM pattern): the first group, or else the whole match */
+void
+fn_pg_substring_regexp(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	Bytes group;
+
+	if (search(context, args, 1, &group) == REGEXP_MATCH)
+		fn_give_text(context, group);
 }
 
 void
@@ -118,7 +124,7 @@ fn_strpos(sqlite3_context *context, int n, sqlite3_value **args)
 	sqlite3_result_int64(context,
 						 found == NULL ?
 							 0 :
-							 1 + (int64_t) count_characters(bytes_make(
+							 1 + (int64_t) utf8_count(bytes_make(
 									 text.data, (size_t) (found - text.data))));
 }
 
@@ -255,7 +261,7 @@ fn_quote_literal(sqlite3_context *context, int n, sqlite3_value **args)
 static size_t
 wanted_characters(Bytes text, sqlite3_value *value)
 {
-	int64_t count = (int64_t) count_characters(text);
+	int64_t count = (int64_t) utf8_count(text);
 	int64_t wanted = sqlite3_value_int64(value);
 
 	if (wanted < 0)
@@ -282,12 +288,43 @@ fn_right(sqlite3_context *context, int n, sqlite3_value **args)
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
-	begin = offset_of_character(text, count_characters(text) -
+	begin = offset_of_character(text, utf8_count(text) -
 										  wanted_characters(text, args[1]));
 	fn_give_text(context, bytes_make(text.data + begin, text.len - begin));
 }
 
-/* split_part(text, separator, position); the first position is 1. */
+/* substr(text, start [, count]).  Positions before the first count, too. */
+void
+fn_substr(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	const Bytes text = fn_text(args[0]);
+	const int64_t start = (int64_t) sqlite3_value_int(args[1]) - 1;
+	const int64_t stop = n > 2 ? start + sqlite3_value_int(args[2]) : INT32_MAX;
+	const size_t begin = offset_of_character(text, start > 0 ? start : 0);
+	const size_t end = offset_of_character(text, stop > 0 ? stop : 0);
+
+	if (fn_is_null(args[0]) || fn_is_null(args[1]) || fn_is_null(args[n - 1]))
+		return;
+	if (stop < start)
+		fn_fail(context, "22011", "negative substring length not allowed");
+	else
+		fn_give_text(context, bytes_make(text.data + begin, end - begin));
+}
+
+static int64_t
+count_parts(Bytes text, Bytes separator)
+{
+	const uint8_t *end = text.data + text.len;
+	int64_t n = 1;
+
+	for (const uint8_t *at; separator.len > 0 && (at = find(text, separator));
+		 n++)
+		text =
+			bytes_make(at + separator.len, (size_t) (end - at) - separator.len);
+	return n;
+}
+
+/* split_part(text, separator, position); the first is 1, the last -1. */
 void
 fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 {
@@ -296,13 +333,15 @@ fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 	int64_t part = sqlite3_value_int64(args[2]);
 
 	Assert(n == 3);
-	if (fn_is_null(args[0]) || fn_is_null(args[1]))
+	if (fn_is_null(args[0]) || fn_is_null(args[1]) || fn_is_null(args[2]))
 		return;
-	if (part < 1)
+	if (part == 0)
 	{
-		fn_fail(context, "field position must be greater than zero");
+		fn_fail(context, "22023", "field position must not be zero");
 		return;
 	}
+	if (part < 0)
+		part += 1 + count_parts(text, separator);
 	for (;;)
 	{
 		const uint8_t *end =
@@ -352,21 +391,24 @@ fn_octet_length(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_free(&buf);
 }
 
-/* convert_from(bytes, encoding); the encoding is always UTF-8. */
+/* convert_from(bytes, encoding) */
 void
 fn_convert_from(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	Buf buf;
 	Bytes bytes;
 
-	if (fn_is_null(args[0]))
+	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&buf, NULL);
 	bytes = keytext_bytes(fn_text(args[0]), &buf);
-	if (keytext_is_plain(bytes))
+	if (!is_format(args[1], "utf8") && !is_format(args[1], "utf-8"))
+		fn_fail(context, "22023", "the only supported encoding is UTF8");
+	else if (keytext_is_plain(bytes))
 		fn_give_text(context, bytes);
 	else
-		fn_fail(context, "invalid byte sequence for encoding \"UTF8\"");
+		fn_fail(context, "22021",
+				"invalid byte sequence for encoding \"UTF8\"");
 	buf_free(&buf);
 }
 
@@ -379,7 +421,7 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes bytes;
 
 	Assert(n == 2);
-	if (fn_is_null(args[0]))
+	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&buf, NULL);
 	buf_init(&out, NULL);
@@ -391,17 +433,22 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 	}
 	else if (is_format(args[1], "base64"))
 	{
-		/* two for the padding */
-		out.len = base64_encode(
-			BASE64_PLAIN, bytes,
-			(char *) buf_reserve(&out, BASE64_CHARS(bytes.len) + 2));
-		while (out.len % 4 != 0)
-			buf_put_u8(&out, '=');
+		/* A line ends after each 57 bytes, which are 76 characters. */
+		for (size_t at = 0; at < bytes.len; at += 57)
+		{
+			const size_t len = size_min(57, bytes.len - at);
+			char *line = (char *) buf_reserve(&out, BASE64_CHARS(57) + 1);
+
+			out.len += base64_encode(BASE64_PLAIN,
+									 bytes_make(bytes.data + at, len), line);
+			buf_append(&out, len == 57 ? "\n" : "==",
+					   len == 57 ? 1 : (3 - len % 3) % 3);
+		}
 		fn_give_text(context, buf_bytes(&out));
 	}
 	else
 		fn_fail(
-			context,
+			context, "22023",
 			"unrecognized encoding; the supported encodings are hex and base64");
 	buf_free(&buf);
 	buf_free(&out);
@@ -414,23 +461,25 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 	Bytes text = fn_text(args[0]);
 	Buf bytes;
 	Buf out;
+	bool is_valid = false;
 
 	Assert(n == 2);
-	if (fn_is_null(args[0]))
+	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&bytes, NULL);
 	buf_init(&out, NULL);
 	if (is_format(args[1], "hex"))
-		(void) buf_put_unhex(&bytes, text);
-	else if (is_format(args[1], "base64"))
+		is_valid = buf_put_unhex(&bytes, text);
+	else if (is_format(args[1], "base64") && text.len % 4 == 0)
 	{
-		while (text.len > 0 && text.data[text.len - 1] == '=')
-			text.len--;
-		(void) base64_decode(BASE64_PLAIN, text, buf_reserve(&bytes, text.len),
-							 text.len, &bytes.len);
+		for (int i = 0; i < 2 && text.len > 0; i++)
+			text.len -= text.data[text.len - 1] == '=';
+		is_valid =
+			base64_decode(BASE64_PLAIN, text, buf_reserve(&bytes, text.len + 1),
+						  text.len, &bytes.len);
 	}
-	if (bytes.len == 0 && text.len > 0)
-		fn_fail(context,
+	if (!is_valid)
+		fn_fail(context, "22P02",
 				"invalid input syntax: only hex and base64 can be decoded");
 	else
 	{
@@ -441,67 +490,193 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_free(&out);
 }
 
-/* ---- booleans and sizes ---- */
-
-/* PostgreSQL takes each beginning of these words that has one meaning. */
-void
-fn_pg_bool(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	static const struct
-	{
-		const char *word;
-		int least; /* letters */
-		int value;
-	} words[] = {
-		{"true", 1, 1},	 {"yes", 1, 1}, {"on", 2, 1},  {"1", 1, 1},
-		{"false", 1, 0}, {"no", 1, 0},	{"off", 2, 0}, {"0", 1, 0},
-	};
-	const char *text = (const char *) sqlite3_value_text(args[0]);
-	size_t len = text == NULL ? 0 : strlen(text);
-
-	if (fn_is_null(args[0]))
-		return;
-	if (sqlite3_value_type(args[0]) != SQLITE_TEXT)
-	{
-		sqlite3_result_int(context, sqlite3_value_double(args[0]) != 0);
-		return;
-	}
-	for (size_t i = 0; i < lengthof(words); i++)
-	{
-		if (len >= (size_t) words[i].least && len <= strlen(words[i].word) &&
-			strncasecmp(text, words[i].word, len) == 0)
-		{
-			sqlite3_result_int(context, words[i].value);
-			return;
-		}
-	}
-	fn_fail(context, "invalid input syntax for type boolean: \"%s\"", text);
-}
-
-void
-fn_pg_bool_out(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	if (!fn_is_null(args[0]))
-		sqlite3_result_text(context,
-							sqlite3_value_int(args[0]) != 0 ? "true" : "false",
-							-1, SQLITE_STATIC);
-}
+/* ---- sizes ---- */
 
 void
 fn_pg_size_pretty(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	static const char *const units[] = {"bytes", "kB", "MB", "GB", "TB"};
-	int64_t size = sqlite3_value_int64(args[0]);
-	char text[40];
+	static const char *const units[] = {"kB", "MB", "GB", "TB", "PB"};
+	char text[SQLVALUE_BYTES];
+	char number[SQLVALUE_BYTES];
+	DecimalDigits halves; /* of the unit */
 	size_t unit = 0;
+	SqlValue size;
 
-	if (fn_is_null(args[0]))
+	if (!storedvalue_get(args[0], &size))
 		return;
-	for (; (size >= 10240 || size <= -10240) && unit + 1 < lengthof(units);
-		 unit++)
-		size = size / 1024 + (size % 1024 + 512) / 1024;
-	snprintf(text, sizeof(text), "%" PRId64 " %s", size, units[unit]);
+	if (size.type == PG_INT8)
+		size.decimal = (Decimal) {size.number, 0};
+	decimal_write(size.decimal, number);
+	(void) decimal_round(&size.decimal, 0, DECIMAL_TRUNCATE);
+	halves = size.decimal.digits / 512;
+	if (halves > -20 && halves < 20)
+		snprintf(text, sizeof(text), "%.100s bytes", number);
+	else
+	{
+		for (; (halves <= -20479 || halves >= 20479) &&
+			   unit + 1 < lengthof(units);
+			 unit++)
+			halves /= 1024;
+		decimal_write((Decimal) {halves / 2 + halves % 2, 0}, number);
+		snprintf(text, sizeof(text), "%.100s %s", number, units[unit]);
+	}
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
+}
+
+/* ---- regular expressions ---- */
+
+/*
+ * Search one of the two arguments for the other.  After REGEXP_FAILED the
+ * function's result is an error or NULL.  SQLite keeps the compiled pattern as
+ * long as it is the same.
+ */
+static RegexpResult
+search(sqlite3_context *context, sqlite3_value **args, int pattern_index,
+	   Bytes *group)
+{
+	Regexp *regexp = sqlite3_get_auxdata(context, pattern_index);
+	const bool is_new = regexp == NULL;
+	RegexpResult result;
+
+	if (fn_is_null(args[0]) || fn_is_null(args[1]))
+		return REGEXP_FAILED;
+	if (is_new)
+		regexp = compile(context, fn_text(args[pattern_index]), group != NULL);
+	if (regexp == NULL)
+		return REGEXP_FAILED;
+	result = regexp_search(regexp, fn_text(args[1 - pattern_index]), group,
+						   fiber_rest);
+	if (result == REGEXP_FAILED)
+		fn_fail(context, "54001",
+				"regular expression is too complex for this text");
+	if (is_new)
+		sqlite3_set_auxdata(context, pattern_index, regexp, regexp_free);
+	return result;
+}
+
+/* NULL with the error set. */
+static Regexp *
+compile(sqlite3_context *context, Bytes pattern, bool needs_group)
+{
+	char problem[REGEXP_PROBLEM_BYTES];
+	bool has_group = false;
+	ConsoleError error;
+	Regexp *regexp;
+	Buf whole = {0};
+
+	if (!is_portable(pattern, needs_group, &has_group))
+	{
+		(void) console_fail(&error, "0A000",
+							"this regular expression is not supported");
+		(void) console_hint(
+			&error,
+			needs_group ?
+				"substring() takes no alternatives, and repeats only single characters." :
+				"Use characters, classes such as [a-z] and \\d, anchors, groups, | and quantifiers.");
+		fn_raise(context, &error);
+		return NULL;
+	}
+	if (needs_group && !has_group)
+	{
+		buf_put_u8(&whole, '(');
+		buf_append(&whole, pattern.data, pattern.len);
+		buf_put_u8(&whole, ')');
+		pattern = buf_bytes(&whole);
+	}
+	regexp = regexp_compile(pattern, REGEXP_UTF8, problem);
+	if (regexp == NULL)
+		fn_fail(context, "2201B", "invalid regular expression: %s", problem);
+	buf_free(&whole);
+	return regexp;
+}
+
+/*
+ * Does the pattern mean the same for PCRE2 and for PostgreSQL?  PCRE2 takes the
+ * first match and PostgreSQL the longest.  If the match itself is needed, these
+ * must be the same, which they are for a row of greedily repeated characters.
+ */
+static bool
+is_portable(Bytes pattern, bool needs_group, bool *has_group)
+{
+	const char *c = (const char *) pattern.data; /* it ends with a zero byte */
+	const bool ignores_case = strncmp(c, "(?i)", 4) == 0;
+	enum
+	{
+		NOTHING,
+		CHARACTER,
+		GROUP,
+		QUANTIFIER
+	} last = NOTHING;
+	bool is_in_class = false;
+
+	for (c += ignores_case ? 4 : 0; *c != '\0'; c++)
+	{
+		if (ignores_case && !isascii(*c))
+			return false;
+		if (*c == '\\')
+		{
+			if (!ispunct((uint8_t) *++c) &&
+				(*c == 0 || !strchr("dDsSwWnrt ", *c)))
+				return false;
+			last = CHARACTER;
+		}
+		else if (is_in_class)
+		{
+			/* [:alpha:], but not [:<:], [.a.] or [=a=] */
+			if (is_named_class(c))
+				c = strchr(c, ']');
+			else if (c[0] == '[' && c[1] != '\0' && strchr(":.=", c[1]) != NULL)
+				return false;
+			else
+				is_in_class = *c != ']';
+		}
+		else if (*c == '[')
+		{
+			c += c[1] == '^';
+			c += c[1] == ']';
+			is_in_class = true;
+			last = CHARACTER;
+		}
+		else if (strchr("*+?{", *c) != NULL)
+		{
+			const bool is_lazy = *c == '?' && last == QUANTIFIER;
+
+			if (last != CHARACTER &&
+				(needs_group || (last != GROUP && !is_lazy)))
+				return false;
+			if (*c == '{' && (!isdigit((uint8_t) c[1]) ||
+							  *(c += 1 + strspn(c + 1, "0123456789,")) != '}'))
+				return false;
+			last = is_lazy ? NOTHING : QUANTIFIER;
+		}
+		else if (strncmp(c, "(?:", 3) == 0)
+		{
+			c += 2;
+			last = NOTHING;
+		}
+		else if (*c == '|' && needs_group)
+			return false;
+		else
+		{
+			*has_group |= *c == '(';
+			last = *c == ')' ? GROUP : strchr("(|^$", *c) ? NOTHING : CHARACTER;
+		}
+	}
+	return true;
+}
+
+/* Does the text begin with a class that has only characters of ASCII? */
+static bool
+is_named_class(const char *text)
+{
+	static const char *const classes[] = {"[:alnum:]", "[:alpha:]", "[:digit:]",
+										  "[:lower:]", "[:punct:]", "[:space:]",
+										  "[:upper:]", "[:xdigit:]"};
+
+	for (size_t i = 0; i < lengthof(classes); i++)
+		if (strncmp(text, classes[i], strlen(classes[i])) == 0)
+			return true;
+	return false;
 }
 
 /* ---- characters ---- */
@@ -525,16 +700,6 @@ last_character(Bytes text)
 	while (at > 0 && text.len - at < 4 && (text.data[at] & 0xc0) == 0x80)
 		at--;
 	return at + character_at(text, at) == text.len ? at : text.len - 1;
-}
-
-static size_t
-count_characters(Bytes text)
-{
-	size_t n = 0;
-
-	for (size_t i = 0; i < text.len; i += character_at(text, i))
-		n++;
-	return n;
 }
 
 static size_t

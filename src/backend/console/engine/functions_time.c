@@ -1,141 +1,101 @@
 /*
  * functions_time.c
- *    Times and intervals.
- *
- * A time is a text (timetext.h), and an interval is a number of seconds.
+ *    Functions of times and intervals.  The time zone is always UTC.
  */
 #include "server.h"
 
 /* system */
 #include <math.h>
-#include <strings.h>
-#include <time.h>
 
 /* this layer and below */
-#include "common/timetext.h"
 #include "functions.h"
+#include "storedvalue.h"
 
-/* far beyond the years that a time can have, and no overflow in ms */
-#define MAX_SECONDS 1e12
+#define SECOND_US INT64_C(1000000)
 
-static bool get_time(sqlite3_context *context, sqlite3_value *value,
-					 int64_t *realtime_ms);
-static void give_time(sqlite3_context *context, int64_t realtime_ms);
-static void give_seconds(sqlite3_context *context, double seconds);
-static int64_t clip_to_ms(double seconds);
-static bool extract_of_time(const char *field, int64_t realtime_ms,
-							double *result);
-static bool extract_of_interval(const char *field, double seconds,
-								double *result);
+/* what extract() can give */
+typedef struct Field
+{
+	const char *name;
+	Decimal value;
+} Field;
+
+static void extract_of_time(sqlite3_context *context, Bytes name,
+							int64_t realtime_us, bool is_date);
+static struct tm thursday_of(int64_t realtime_us, int weekday);
+static void extract_of_interval(sqlite3_context *context, Bytes name,
+								const Interval *interval);
+static void give_field(sqlite3_context *context, Bytes name,
+					   const Field *fields, size_t n);
+static void give_time(sqlite3_context *context, int64_t realtime_us);
+static void fail_unit(sqlite3_context *context);
 
 void
 fn_now(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	give_time(context, fn_view(context)->now_ms);
-}
-
-void
-fn_pg_timestamptz(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	int64_t realtime_ms;
-
-	if (get_time(context, args[0], &realtime_ms))
-		give_time(context, realtime_ms);
+	give_time(context, fn_view(context)->now_ms * 1000);
 }
 
 void
 fn_to_timestamp(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	if (!fn_is_null(args[0]))
-		give_time(context, clip_to_ms(sqlite3_value_double(args[0])));
-}
+	ConsoleError error;
+	SqlValue seconds;
 
-/* The cast to interval.  The result is a number of seconds. */
-void
-fn_pg_interval(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	Bytes text = fn_text(args[0]);
-	double seconds;
-
-	if (fn_is_null(args[0]))
+	if (!storedvalue_get(args[0], &seconds) ||
+		!sqlvalue_cast(&seconds, PG_FLOAT8, &error))
 		return;
-	if (timetext_read_interval(text, &seconds))
-		give_seconds(context, seconds);
-	else
-		fn_fail(context, "invalid input syntax for type interval: \"%.*s\"",
-				(int) size_min(text.len, 100), (const char *) text.data);
-}
-
-void
-fn_pg_time_add(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	int64_t realtime_ms;
-
-	if (!fn_is_null(args[1]) && get_time(context, args[0], &realtime_ms))
-		give_time(context,
-				  realtime_ms + clip_to_ms(sqlite3_value_double(args[1])));
-}
-
-void
-fn_pg_time_diff(sqlite3_context *context, int n, sqlite3_value **args)
-{
-	int64_t a;
-	int64_t b;
-
-	if (get_time(context, args[0], &a) && get_time(context, args[1], &b))
-		give_seconds(context, (double) (a - b) / 1000);
+	/* PostgreSQL rounds the time since 2000. */
+	seconds.real = fmax(fmin(seconds.real - 946684800, 1e12), -1e12);
+	give_time(context,
+			  llrint(seconds.real * SECOND_US) + 946684800 * SECOND_US);
 }
 
 /* extract(field FROM x): x is a time or an interval. */
 void
 fn_extract(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	const char *field = (const char *) sqlite3_value_text(args[0]);
-	double result = 0;
-	int64_t realtime_ms;
-	bool is_known;
+	SqlValue x;
 
-	if (field == NULL || fn_is_null(args[1]))
+	if (fn_is_null(args[0]) || !storedvalue_get(args[1], &x))
 		return;
-	if (sqlite3_value_type(args[1]) != SQLITE_TEXT)
-		is_known =
-			extract_of_interval(field, sqlite3_value_double(args[1]), &result);
-	else if (get_time(context, args[1], &realtime_ms))
-		is_known = extract_of_time(field, realtime_ms, &result);
+	if (x.type == PG_INTERVAL)
+		extract_of_interval(context, fn_text(args[0]), &x.interval);
 	else
-		return;
-	if (is_known)
-		give_seconds(context, result);
-	else
-		fn_fail(context, "invalid input syntax: unrecognized unit \"%.50s\"",
-				field);
+		extract_of_time(context, fn_text(args[0]), x.number, false);
 }
 
-/* date_trunc(unit, time), in UTC. */
+void
+fn_pg_extract_date(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	SqlValue x;
+
+	if (!fn_is_null(args[0]) && storedvalue_get(args[1], &x))
+		extract_of_time(context, fn_text(args[0]), x.number, true);
+}
+
+/* date_trunc(unit, time) */
 void
 fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	static const char *const units[] = {"year", "quarter", "month",	 "week",
 										"day",	"hour",	   "minute", "second"};
-	const char *field = (const char *) sqlite3_value_text(args[0]);
-	int64_t realtime_ms;
-	time_t seconds;
+	SqlValue time;
 	struct tm tm;
 	size_t unit = 0;
 
 	Assert(n >= 2);
-	if (field == NULL || !get_time(context, args[1], &realtime_ms))
+	if (fn_is_null(args[0]) || !storedvalue_get(args[1], &time))
 		return;
-	while (unit < lengthof(units) && strcasecmp(units[unit], field) != 0)
+	while (unit < lengthof(units) &&
+		   !bytes_equal_nocase(fn_text(args[0]), units[unit]))
 		unit++;
 	if (unit == lengthof(units))
 	{
-		fn_fail(context, "invalid input syntax: unrecognized unit \"%.50s\"",
-				field);
+		fail_unit(context);
 		return;
 	}
-	seconds = (time_t) floor((double) realtime_ms / 1000);
-	gmtime_r(&seconds, &tm);
+	(void) timetext_split(time.number, &tm);
 	/* from the smallest unit up to the one that stays */
 	if (unit < 7)
 		tm.tm_sec = 0;
@@ -152,109 +112,105 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 		tm.tm_mon -= tm.tm_mon % 3;
 	if (unit == 0)
 		tm.tm_mon = 0;
-	give_time(context, (int64_t) timegm(&tm) * 1000);
+	give_time(context, (int64_t) timegm(&tm) * SECOND_US);
 }
 
 /* ---- parts ---- */
 
-/* One field of a time in UTC.  Returns false for an unknown field. */
-static bool
-extract_of_time(const char *field, int64_t realtime_ms, double *result)
+/* A date lacks the last three fields, and its epoch has no fraction. */
+static void
+extract_of_time(sqlite3_context *context, Bytes name, int64_t realtime_us,
+				bool is_date)
 {
-	time_t seconds = (time_t) floor((double) realtime_ms / 1000);
+	struct tm tm;
+	const int us = timetext_split(realtime_us, &tm);
+	const struct tm thursday = thursday_of(realtime_us, tm.tm_wday);
+	const Field fields[] = {
+		{"epoch", is_date ? (Decimal) {realtime_us / SECOND_US, 0} :
+							(Decimal) {realtime_us, 6}},
+		{"year", {tm.tm_year + 1900, 0}},
+		{"quarter", {tm.tm_mon / 3 + 1, 0}},
+		{"month", {tm.tm_mon + 1, 0}},
+		{"isoyear", {thursday.tm_year + 1900, 0}},
+		{"week", {thursday.tm_yday / 7 + 1, 0}},
+		{"day", {tm.tm_mday, 0}},
+		{"dow", {tm.tm_wday, 0}},
+		{"isodow", {(tm.tm_wday + 6) % 7 + 1, 0}},
+		{"doy", {tm.tm_yday + 1, 0}},
+		{"hour", {tm.tm_hour, 0}},
+		{"minute", {tm.tm_min, 0}},
+		{"second", {tm.tm_sec * SECOND_US + us, 6}},
+	};
+
+	give_field(context, name, fields, lengthof(fields) - (is_date ? 3 : 0));
+}
+
+/* A week of ISO 8601 belongs to the year of its Thursday. */
+static struct tm
+thursday_of(int64_t realtime_us, int weekday)
+{
 	struct tm tm;
 
-	gmtime_r(&seconds, &tm);
-	{
-		const struct
-		{
-			const char *name;
-			double value;
-		} fields[] = {
-			{"epoch", (double) realtime_ms / 1000},
-			{"year", tm.tm_year + 1900},
-			{"quarter", tm.tm_mon / 3 + 1},
-			{"month", tm.tm_mon + 1},
-			{"day", tm.tm_mday},
-			{"dow", tm.tm_wday},
-			{"isodow", (tm.tm_wday + 6) % 7 + 1},
-			{"doy", tm.tm_yday + 1},
-			{"hour", tm.tm_hour},
-			{"minute", tm.tm_min},
-			{"second",
-			 tm.tm_sec +
-				 (double) (realtime_ms - (int64_t) seconds * 1000) / 1000},
-		};
-
-		for (size_t i = 0; i < lengthof(fields); i++)
-		{
-			if (strcasecmp(fields[i].name, field) != 0)
-				continue;
-			*result = fields[i].value;
-			return true;
-		}
-	}
-	return false;
-}
-
-/* Of an interval without days, as a difference of times has it. */
-static bool
-extract_of_interval(const char *field, double seconds, double *result)
-{
-	if (strcasecmp(field, "epoch") == 0)
-		*result = seconds;
-	else if (strcasecmp(field, "day") == 0)
-		*result = trunc(seconds / 86400);
-	else if (strcasecmp(field, "hour") == 0)
-		*result = trunc(fmod(seconds, 86400) / 3600);
-	else if (strcasecmp(field, "minute") == 0)
-		*result = trunc(fmod(seconds, 3600) / 60);
-	else if (strcasecmp(field, "second") == 0)
-		*result = fmod(seconds, 60);
-	else
-		return false;
-	return true;
-}
-
-/* False: it is NULL, or no time, and then the function fails. */
-static bool
-get_time(sqlite3_context *context, sqlite3_value *value, int64_t *realtime_ms)
-{
-	Bytes text = fn_text(value);
-
-	if (fn_is_null(value))
-		return false;
-	if (timetext_read(text, fn_view(context)->now_ms, realtime_ms))
-		return true;
-	fn_fail(context,
-			"invalid input syntax for type timestamp with time zone: \"%.*s\"",
-			(int) size_min(text.len, 100), (const char *) text.data);
-	return false;
+	(void) timetext_split(
+		realtime_us + (3 - (weekday + 6) % 7) * TIMETEXT_DAY_US, &tm);
+	return tm;
 }
 
 static void
-give_time(sqlite3_context *context, int64_t realtime_ms)
+extract_of_interval(sqlite3_context *context, Bytes name,
+					const Interval *interval)
 {
-	char text[TIMETEXT_BYTES];
+	/* for the epoch, a year has 365.25 days and a month 30 */
+	const DecimalDigits quarter_days =
+		interval->months / 12 * 1461 +
+		(interval->months % 12 * 30 + interval->days) * 4;
+	const Field fields[] = {
+		{"epoch", {quarter_days * (TIMETEXT_DAY_US / 4) + interval->us, 6}},
+		{"year", {interval->months / 12, 0}},
+		{"month", {interval->months % 12, 0}},
+		{"day", {interval->days, 0}},
+		{"hour", {interval->us / (3600 * SECOND_US), 0}},
+		{"minute", {interval->us / (60 * SECOND_US) % 60, 0}},
+		{"second", {interval->us % (60 * SECOND_US), 6}},
+	};
 
-	timetext_write(realtime_ms, text);
-	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
+	give_field(context, name, fields, lengthof(fields));
 }
 
-/* A whole number stays one, so that it is shown without a fraction. */
 static void
-give_seconds(sqlite3_context *context, double seconds)
+give_field(sqlite3_context *context, Bytes name, const Field *fields, size_t n)
 {
-	if (seconds == trunc(seconds) && fabs(seconds) < MAX_SECONDS)
-		sqlite3_result_int64(context, (int64_t) seconds);
+	size_t i = 0;
+
+	while (i < n && !bytes_equal_nocase(name, fields[i].name))
+		i++;
+	if (i == n)
+		fail_unit(context);
 	else
-		sqlite3_result_double(context, seconds);
+		storedvalue_give(context,
+						 &(SqlValue) {PG_NUMERIC, .decimal = fields[i].value});
 }
 
-static int64_t
-clip_to_ms(double seconds)
+static void
+give_time(sqlite3_context *context, int64_t realtime_us)
 {
-	if (!(fabs(seconds) < MAX_SECONDS))
-		seconds = seconds > 0 ? MAX_SECONDS : -MAX_SECONDS;
-	return (int64_t) llround(seconds * 1000);
+	SqlValue time = {PG_TIMESTAMPTZ, .number = realtime_us};
+	ConsoleError error;
+
+	if (sqlvalue_cast(&time, PG_TIMESTAMPTZ, &error))
+		storedvalue_give(context, &time);
+	else
+		fn_raise(context, &error);
+}
+
+static void
+fail_unit(sqlite3_context *context)
+{
+	ConsoleError error;
+
+	(void) console_fail(&error, "22023", "unit is not supported for this type");
+	(void) console_hint(
+		&error,
+		"The units of a timestamp are year, quarter, month, week, day, hour, minute and second; extract() also has epoch, isoyear, dow, isodow and doy.");
+	fn_raise(context, &error);
 }

@@ -82,36 +82,6 @@ typedef struct TableCursor
 	RowPages pages;
 } TableCursor;
 
-/*
- * The first word decides how SQLite compares; see "Determination Of Column
- * Affinity" in its documentation.
- */
-static const struct
-{
-	PgType type;
-	const char *declaration;
-} declarations[] = {
-	{PG_BOOL, "INT bool"},
-	{PG_BYTEA, "BLOB bytea"},
-	{PG_CHAR, "TEXT char"},
-	{PG_NAME, "TEXT name"},
-	{PG_INT8, "INT int8"},
-	{PG_INT2, "INT int2"},
-	{PG_INT4, "INT int4"},
-	{PG_TEXT, "TEXT text"},
-	{PG_OID, "INT oid"},
-	{PG_JSON, "TEXT json"},
-	{PG_FLOAT8, "REAL float8"},
-	{PG_TEXT_ARRAY, "TEXT text_array"},
-	{PG_VARCHAR, "TEXT varchar"},
-	{PG_TIMESTAMPTZ, "TEXT timestamptz"},
-	{PG_NUMERIC, "NUMERIC numeric"},
-	{PG_REGCLASS, "INT regclass"},
-	{PG_REGPROC, "INT regproc"},
-	{PG_REGTYPE, "INT regtype"},
-	{PG_INTERVAL, "NUMERIC interval"},
-};
-
 /* in sqlite3_declare_vtab(), which asks the authorizer of the connection */
 static bool is_declaring;
 
@@ -172,17 +142,6 @@ rowsource_register(sqlite3 *db, const RowSource *source,
 	return sqlite3_create_module_v2(db, name, &module, binding, free);
 }
 
-PgType
-rowsource_type(const char *declaration)
-{
-	for (size_t i = 0; declaration != NULL && i < lengthof(declarations); i++)
-	{
-		if (strcmp(declarations[i].declaration, declaration) == 0)
-			return declarations[i].type;
-	}
-	return PG_UNKNOWN;
-}
-
 bool
 rowsource_is_declaring(void)
 {
@@ -191,19 +150,10 @@ rowsource_is_declaring(void)
 
 /* ---- tables ---- */
 
-static const char *
-declaration_of(PgType type)
-{
-	for (size_t i = 0; i < lengthof(declarations); i++)
-	{
-		if (declarations[i].type == type)
-			return declarations[i].declaration;
-	}
-	Assert(false);
-	return "TEXT text";
-}
-
-/* SQLite's xConnect: declare the columns of the source. */
+/*
+ * SQLite's xConnect: declare the columns of the source.  They get no types, so
+ * SQLite converts none of their values.
+ */
 static int
 table_connect(sqlite3 *db, void *binding, int argc, const char *const *argv,
 			  sqlite3_vtab **table, char **error)
@@ -215,12 +165,12 @@ table_connect(sqlite3 *db, void *binding, int argc, const char *const *argv,
 
 	buf_init(&sql, NULL);
 	for (uint32_t i = 0; i < source->ncolumns; i++)
-		buf_printf(
-			&sql, "%s\"%s\" %s%s", i == 0 ? "CREATE TABLE t(" : ", ",
-			source->columns[i].name, declaration_of(source->columns[i].type),
-			source->columns[i].type == PG_TEXT ? " COLLATE " KEYTEXT_COLLATION :
-												 "");
-	buf_printf(&sql, ", tableoid INT HIDDEN)");
+		buf_printf(&sql, "%s\"%s\"%s", i == 0 ? "CREATE TABLE t(" : ", ",
+				   source->columns[i].name,
+				   source->columns[i].type == PG_TEXT ?
+					   " COLLATE " KEYTEXT_COLLATION :
+					   "");
+	buf_printf(&sql, ", tableoid HIDDEN)");
 	buf_put_u8(&sql, 0);
 	is_declaring = true;
 	rc = sqlite3_declare_vtab(db, (const char *) sql.data);
@@ -662,7 +612,10 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 			sqlite3_result_null(context);
 			break;
 		case ROW_NUMBER:
-			sqlite3_result_int64(context, value->number);
+			if (c->scan.source->columns[column].type == PG_FLOAT8)
+				sqlite3_result_double(context, (double) value->number);
+			else
+				sqlite3_result_int64(context, value->number);
 			break;
 		case ROW_REAL:
 			sqlite3_result_double(context, value->real);

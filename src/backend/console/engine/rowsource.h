@@ -221,12 +221,6 @@ extern MemContext *rowsource_row_memory(RowScan *scan);
 /* The same until the next scan begins. */
 extern MemContext *rowsource_scan_memory(RowScan *scan);
 
-/*
- * The type in a declaration of rowsource_register(); PG_UNKNOWN for others and
- * for NULL.
- */
-extern PgType rowsource_type(const char *declaration);
-
 /* ---- values ---- */
 
 /* The keys in the words of GRANT, for this row. */

@@ -29,12 +29,14 @@
 #include "utils/limitlog.h"
 
 /* this layer and below */
-#include "columntypes.h"
 #include "common/keytext.h"
+#include "console/arraytext.h"
 #include "console/sqlexec.h"
+#include "console/sqlfunctions.h"
 #include "fiber.h"
 #include "rowsource.h"
 #include "sqlexec_internal.h"
+#include "storedvalue.h"
 #include "tables.h"
 
 /* of one value, and of one row; more if a request can be larger */
@@ -65,7 +67,6 @@ struct SqlExec
 		*view; /* of the query that runs SQLite at this moment; else NULL */
 	const SqlExecQuery *paused; /* the one that fiber.c holds; NULL: none */
 	RowNeeds needs;				/* of the query that is being prepared */
-	bool refuses_rowid;			/* see authorize_action() */
 	LIST_HEAD(, SqlExecQuery) holders; /* queries that hold a version */
 };
 
@@ -103,9 +104,8 @@ static void set_limits(sqlite3 *db);
 static int authorize_action(void *arg, int action, const char *a, const char *b,
 							const char *database, const char *trigger);
 static int on_progress(void *unused);
-static void complete_columns(SqlExecQuery *query, Statement *statement,
-							 MemContext *mcx);
-static PgType type_of_column(sqlite3_stmt *stmt, int i);
+static const SqlColumn *describe_table(const char *schema, const char *name,
+									   MemContext *mcx);
 static bool bind(SqlExecQuery *query, const ConsoleValue *parameters,
 				 uint32_t n, ConsoleError *error);
 static void release_version(SqlExecQuery *query);
@@ -117,7 +117,6 @@ static void *limited_malloc(int bytes);
 static void *limited_realloc(void *old, int bytes);
 static bool charge(int bytes);
 static void put_number(Buf *out, int64_t number);
-static void put_real(Buf *out, double real);
 
 /* Set up the fiber and SQLite, while the process may still open files. */
 void
@@ -132,7 +131,7 @@ sqlexec_prepare_process(void)
 	/* opens /dev/urandom */
 	sqlite3_randomness(sizeof(byte), &byte);
 	sqlite3_hard_heap_limit64(SQLITE_VALUES * value_bytes());
-	columntypes_prepare();
+	sql_table_hook = describe_table;
 }
 
 int64_t
@@ -168,12 +167,9 @@ sqlexec_close(SqlExec *executor)
 	free(executor);
 }
 
-/*
- * Compile a query, and complete the statement's list of columns.  Returns NULL
- * on error.
- */
+/* Compile a query.  Returns NULL on error. */
 SqlExecQuery *
-sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
+sqlexec_prepare(SqlExec *executor, const Statement *statement, MemContext *mcx,
 				ConsoleError *error)
 {
 	SqlExecQuery *query;
@@ -183,11 +179,8 @@ sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
 	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
 	executor->needs = (RowNeeds) {0};
-	executor->refuses_rowid = !statement->has_nested_join;
 	rc = sqlite3_prepare_v3(executor->db, statement->sqlite, -1,
 							SQLITE_PREPARE_PERSISTENT, &stmt, NULL);
-	/* SQLite may compile any query again while it runs */
-	executor->refuses_rowid = false;
 	if (rc != SQLITE_OK)
 	{
 		(void) sqlexec_fail(executor->db, rc, error);
@@ -198,7 +191,11 @@ sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
 	query->needs = executor->needs;
 	query->stmt = stmt;
 	buf_init(&query->text, NULL);
-	complete_columns(query, statement, mcx);
+	Assert((uint32_t) sqlite3_column_count(stmt) == statement->ncolumns);
+	query->columns = statement->columns;
+	query->ncolumns = statement->ncolumns;
+	query->values = mcx_alloc0(mcx, query->ncolumns * sizeof(*query->values));
+	query->offsets = mcx_alloc0(mcx, query->ncolumns * sizeof(*query->offsets));
 	return query;
 }
 
@@ -398,7 +395,10 @@ set_up(SqlExec *executor)
 		rc = hide_lazy_modules(db);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_create_collation(db, KEYTEXT_COLLATION, SQLITE_UTF8, NULL,
-									  keytext_compare);
+									  storedvalue_compare);
+	if (rc == SQLITE_OK)
+		rc = sqlite3_create_collation(db, ARRAYTEXT_COLLATION, SQLITE_UTF8,
+									  NULL, arraytext_compare);
 	if (rc == SQLITE_OK)
 		rc = functions_register(db, &executor->view);
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL;
@@ -412,7 +412,7 @@ set_up(SqlExec *executor)
 		rc =
 			sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
-		rc = sqlite3_set_authorizer(db, authorize_action, executor);
+		rc = sqlite3_set_authorizer(db, authorize_action, NULL);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
 	return rc == SQLITE_OK;
 }
@@ -466,16 +466,14 @@ set_limits(sqlite3 *db)
  * of sqlfunctionlist.h.
  *
  * No query gets a rowid, because in many tables it is an address in shared
- * memory, which would help an attacker.  Naming one is an error.  But newer
- * versions of SQLite themselves name the rowids of all tables in a nested join,
- * so in such a query each rowid is replaced by NULL.
+ * memory, which would help an attacker.  The grammar never names one.  But
+ * newer versions of SQLite name the rowids of all tables in a nested join, so
+ * each rowid is replaced by NULL.
  */
 static int
 authorize_action(void *arg, int action, const char *a, const char *b,
 				 const char *database, const char *trigger)
 {
-	const SqlExec *executor = arg;
-
 	if (rowsource_is_declaring())
 		return SQLITE_OK;
 	switch (action)
@@ -487,9 +485,7 @@ authorize_action(void *arg, int action, const char *a, const char *b,
 			if (sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
 				sqlite3_strnicmp(a, "pragma_", 7) == 0)
 				return SQLITE_DENY;
-			if (strcmp(b, "ROWID") == 0)
-				return executor->refuses_rowid ? SQLITE_DENY : SQLITE_IGNORE;
-			return SQLITE_OK;
+			return strcmp(b, "ROWID") == 0 ? SQLITE_IGNORE : SQLITE_OK;
 		case SQLITE_FUNCTION:
 			return functions_is_listed(b) ? SQLITE_OK : SQLITE_DENY;
 		default:
@@ -506,56 +502,32 @@ on_progress(void *unused)
 
 /* ---- columns and parameters ---- */
 
-/* The grammar knows the types of expressions, SQLite those of columns. */
-static void
-complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx)
+/* sql_table_hook */
+static const SqlColumn *
+describe_table(const char *schema, const char *name, MemContext *mcx)
 {
-	uint32_t n = (uint32_t) sqlite3_column_count(query->stmt);
-	ConsoleColumn *columns = mcx_alloc0(mcx, (n + 1) * sizeof(*columns));
+	const RowSource *table;
+	SqlColumn *columns;
 
-	for (uint32_t i = 0; i < n; i++)
-	{
-		columns[i].name =
-			mcx_strdup(mcx, sqlite3_column_name(query->stmt, (int) i));
-		if (statement->ncolumns == n)
-			columns[i].type = statement->columns[i].type;
-		if (columns[i].type == PG_UNKNOWN)
-			columns[i].type = type_of_column(query->stmt, (int) i);
-	}
-	statement->columns = columns;
-	statement->ncolumns = n;
-	query->columns = columns;
-	query->ncolumns = n;
-	query->values = mcx_alloc0(mcx, (n + 1) * sizeof(*query->values));
-	query->offsets = mcx_alloc0(mcx, (n + 1) * sizeof(*query->offsets));
+	for (uint32_t i = 0; (table = tables_get(i)) != NULL; i++)
+		if (strcmp(table->name, name) == 0 &&
+			(schema != NULL ? strcmp(table->schema, schema) == 0 :
+							  strcmp(table->schema, "information_schema") != 0))
+			break;
+	if (table == NULL)
+		return NULL;
+	columns = mcx_alloc0(mcx, (table->ncolumns + 2) * sizeof(*columns));
+	for (uint32_t i = 0; i < table->ncolumns; i++)
+		columns[i] = (SqlColumn) {.name = table->columns[i].name,
+								  .type = table->columns[i].type,
+								  .is_sorted = table->is_sorted &&
+											   i + 1 == table->key_column};
+	columns[table->ncolumns] =
+		(SqlColumn) {"tableoid", PG_OID, .is_hidden = true};
+	return columns;
 }
 
-/*
- * The type that clients are told for a result column; text if SQLite knows
- * none.
- */
-static PgType
-type_of_column(sqlite3_stmt *stmt, int i)
-{
-	PgType type = rowsource_type(sqlite3_column_decltype(stmt, i));
-
-	switch (type)
-	{
-		case PG_UNKNOWN:
-			return PG_TEXT;
-		case PG_REGPROC:
-		case PG_REGTYPE:
-			/* clients know a number by this type */
-			return PG_OID;
-		default:
-			return type;
-	}
-}
-
-/*
- * Parameters are texts.  SQLite makes a number of them beside a column of
- * numbers.
- */
+/* Parameters are texts, which the query itself casts. */
 static bool
 bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n,
 	 ConsoleError *error)
@@ -660,24 +632,34 @@ read_row(SqlExecQuery *query)
 static bool
 put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type)
 {
-	int kind = sqlite3_column_type(stmt, i);
+	const int form = sqlite3_column_type(stmt, i);
+	char text[SQLVALUE_BYTES];
+	SqlValue value = {.type = PG_FLOAT8};
 
-	if (kind == SQLITE_BLOB)
+	if (form == SQLITE_INTEGER)
+	{
+		if (type == PG_BOOL)
+			buf_put_u8(out, sqlite3_column_int(stmt, i) != 0 ? 't' : 'f');
+		else
+			put_number(out, sqlite3_column_int64(stmt, i));
+		return true;
+	}
+	if (form == SQLITE_FLOAT)
+		value.real = sqlite3_column_double(stmt, i);
+	else if (type == PG_TIMESTAMPTZ || !sqlvalue_has_type(type))
+		return false;
+	else
 	{
 		/* the call of sqlite3_column_bytes() must be the second one */
 		const void *data = sqlite3_column_blob(stmt, i);
 
-		keytext_put_hex(
-			out, bytes_make(data, (size_t) sqlite3_column_bytes(stmt, i)));
+		storedvalue_read(
+			bytes_make(data, (size_t) sqlite3_column_bytes(stmt, i)), &value);
+		if (type == PG_DATE || type == PG_TIMESTAMP)
+			value.type = type;
 	}
-	else if (kind == SQLITE_INTEGER && type == PG_BOOL)
-		buf_put_u8(out, sqlite3_column_int(stmt, i) != 0 ? 't' : 'f');
-	else if (kind == SQLITE_INTEGER)
-		put_number(out, sqlite3_column_int64(stmt, i));
-	else if (kind == SQLITE_FLOAT)
-		put_real(out, sqlite3_column_double(stmt, i));
-	else
-		return false;
+	sqlvalue_write(&value, text);
+	buf_append(out, text, strlen(text));
 	return true;
 }
 
@@ -695,21 +677,6 @@ put_number(Buf *out, int64_t number)
 	if (number < 0)
 		*--at = '-';
 	buf_append(out, at, (size_t) (text + sizeof(text) - at));
-}
-
-/* The shortest form that is read as the same number. */
-static void
-put_real(Buf *out, double real)
-{
-	char text[64];
-
-	for (int digits = 15; digits <= 17; digits++)
-	{
-		snprintf(text, sizeof(text), "%.*g", digits, real);
-		if (strtod(text, NULL) == real)
-			break;
-	}
-	buf_append(out, text, strlen(text));
 }
 
 /* ---- memory ---- */

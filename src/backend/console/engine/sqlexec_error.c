@@ -19,51 +19,17 @@ typedef struct Phrase
 {
 	const char *sqlite; /* how the text begins */
 	const char *sqlstate;
-	const char *format; /* %s: the rest of the text; none: the text of SQLite */
+	const char *message; /* NULL: the text of SQLite */
 } Phrase;
 
 static const Phrase phrases[] = {
-	{"no such table: ", "42P01", "relation \"%s\" does not exist"},
-	/* newer versions of SQLite quote the name, and add advice */
-	{"no such column: \"", "42703", "column \"%s\" does not exist"},
-	{"no such column: ", "42703", "column \"%s\" does not exist"},
-	{"no such function: ", "42883", "function %s() does not exist"},
-	{"wrong number of arguments to function ", "42883",
-	 "function %s does not exist with this number of arguments"},
-	{"ambiguous column name: ", "42702",
-	 "column reference \"%s\" is ambiguous"},
-	{"misuse of aggregate", "42803",
-	 "aggregate functions are not allowed here"},
-	{"misuse of window function", "42P20",
-	 "window functions are not allowed here"},
-	{"SELECTs to the left and right of ", "42601",
-	 "each %s query must have the same number of columns"},
+	{"integer overflow", "22003", "bigint out of range"},
 	{"Expression tree is too large", "54001", "statement is too complex"},
 	{"parser stack overflow", "54001", "statement is too complex"},
 	{"Recursion limit", "54001", "statement is too complex"},
 	{"too many ", "54001", NULL},
 	{"at most ", "54001", NULL},
 	{"not authorized", "42501", "permission denied"},
-	/* of our own functions */
-	{"relation \"", "42P01", NULL},
-	{"type \"", "42704", NULL},
-	{"schema \"", "3F000", NULL},
-	{"role \"", "42704", NULL},
-	{"function \"", "42883", NULL},
-	{"unrecognized configuration parameter", "42704", NULL},
-	{"invalid input syntax", "22P02", NULL},
-	{"invalid regular expression", "2201B", NULL},
-	{"regular expression is too complex", "54001", NULL},
-	{"not supported", "0A000", NULL},
-
-	{"near ", "42601", "syntax error at or near %s"},
-};
-
-/* what SQLite says after the name that fills a phrase's %s */
-static const char *const endings[] = {
-	" do not have",
-	": syntax error",
-	"\" - should this be a string literal",
 };
 
 static bool fail_by_code(int rc, ConsoleError *error);
@@ -76,37 +42,14 @@ sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 
 	if (fail_by_code(rc & 0xff, error))
 		return false;
-	for (size_t i = 0; i < lengthof(phrases); i++)
-	{
-		const Phrase *phrase = &phrases[i];
-		size_t len = strlen(phrase->sqlite);
-		char rest[256];
-
-		if (strncmp(text, phrase->sqlite, len) != 0)
-			continue;
-		snprintf(rest, sizeof(rest), "%s", text + len);
-		for (size_t j = 0; j < lengthof(endings); j++)
-		{
-			char *ending = strstr(rest, endings[j]);
-
-			if (ending != NULL)
-				*ending = '\0';
-		}
-		if (phrase->format == NULL)
-			return console_fail(error, phrase->sqlstate, "%s", text);
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wformat-nonliteral"
-		(void) console_fail(error, phrase->sqlstate, phrase->format, rest);
-#pragma GCC diagnostic pop
-		snprintf(error->name, sizeof(error->name), "%s", rest);
-		/* name = "alice" is the usual mistake */
-		if (strcmp(phrase->sqlstate, "42703") == 0)
-			snprintf(
-				error->hint, sizeof(error->hint),
-				"String constants use single quotes; double quotes enclose a column name.");
-		return false;
-	}
-	return console_fail(error, "22000", "%s", text);
+	for (const Phrase *p = phrases; p < phrases + lengthof(phrases); p++)
+		if (strncmp(text, p->sqlite, strlen(p->sqlite)) == 0)
+			return console_fail(error, p->sqlstate, "%s",
+								p->message != NULL ? p->message : text);
+	/* The grammar has accepted the query, so this is a limit of SQLite. */
+	(void) console_fail(error, "0A000", "this form of query is not supported");
+	snprintf(error->detail, sizeof(error->detail), "SQLite reports: %s.", text);
+	return console_hint(error, "Compute a part of it in a subquery in FROM.");
 }
 
 /* False: the code alone does not tell what is wrong. */
@@ -122,6 +65,9 @@ fail_by_code(int rc, ConsoleError *error)
 				"The query needs more memory than a console connection is allowed to use.");
 			snprintf(error->hint, sizeof(error->hint),
 					 "Select fewer rows, or omit ORDER BY and GROUP BY.");
+			return true;
+		case SQLITE_CONSTRAINT:
+			*error = *functions_raised_error();
 			return true;
 		case SQLITE_AUTH:
 			(void) console_fail(error, "42501", "permission denied");

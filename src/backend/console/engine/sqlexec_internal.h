@@ -11,12 +11,15 @@
 #include "rowsource.h"
 
 /*
- * functions.c: PostgreSQL's functions.  *view: as in rowsource_register().
+ * functiontable.c: PostgreSQL's functions.  *view: as in rowsource_register().
  * Returns an error code of SQLite.
  */
 extern int functions_register(sqlite3 *db, const RowView *const *view);
-/* functions.c: may a query call the function that SQLite knows by this name? */
+/* functiontable.c: may a query call the function that SQLite knows by this
+ * name? */
 extern bool functions_is_listed(const char *name);
+/* functions.c: the error behind the result code SQLITE_CONSTRAINT */
+extern const ConsoleError *functions_raised_error(void);
 
 /*
  * sqlexec_error.c: an error of SQLite in PostgreSQL's words.  rc is the result

@@ -13,7 +13,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "arraytext.h"
+#include "console/arraytext.h"
 #include "authstore/usage.h"
 #include "rowaccess.h"
 #include "state/mvcc/prefixlimit.h"

@@ -2,9 +2,9 @@
  * grammar.y
  *    PostgreSQL's queries, and administration in PostgreSQL's and etcd's words.
  *
- * A query is written in SQLite's dialect while it is parsed, bottom up: query.c and
- * expr.c have the texts.  Any other statement becomes fields of a Statement,
- * checked by statement.c.
+ * A query is checked and written in SQLite's dialect while it is parsed, bottom up.
+ * The scanner gives FROM before the select list, so each name can be resolved at
+ * once.  Any other statement becomes fields of a Statement, checked by statement.c.
  *
  * A grammar is one file for bison, so this one is longer than others.  It says what the
  * statements look like, and leaves the rest to the functions that it calls.
@@ -18,7 +18,6 @@
 
 /* this layer and below */
 #include "lex.h"
-#include "query.h"
 #include "sqlhint.h"
 #include "statement.h"
 
@@ -55,13 +54,15 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 	CaseExpr   *when;
 	Sort	   *sort;
 	Alias		alias;
-	QueryTail	tail;
+	Limits		limits;
+	From		from;
+	NamedQuery *with;
 }
 
 %token <name> NAME NUMBER OPERATOR_NAME SESSION_WORD
 %token <string> STRING
 %token <number> PARAMETER
-%token TYPECAST BRACKETS LESS_EQUAL GREATER_EQUAL NOT_EQUAL
+%token SELECT_LIST FROM_END TYPECAST BRACKETS LESS_EQUAL GREATER_EQUAL NOT_EQUAL
 
 /* words of queries */
 %token SELECT WITH VALUES TABLE FROM WHERE GROUP BY HAVING ORDER LIMIT OFFSET RECURSIVE AS DISTINCT
@@ -83,22 +84,24 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 %token <name> SECRET
 
 /* queries */
-%type <query> query query_in_parentheses select_part select
-%type <text> with named_queries named_query
-%type <tail> tail limits
+%type <query> query query_in_parentheses select_part select select_head union_head sorted_query
+%type <query> query_with_tail
+%type <with> with with_head
+%type <limits> limits
 %type <sort> sorts sort sorted
-%type <flag> distinct descending is_all
+%type <flag> distinct descending is_all recursive
 %type <name> nulls
-%type <list> columns list rows group
-%type <expr> column where having row
-%type <text> from tables table joined join_kind
+%type <list> columns column list rows row group
+%type <expr> where having
+%type <from> tables table joined
+%type <number> join_kind
 %type <alias> alias optional_alias
-%type <names> names
+%type <names> names optional_names
 
 /* expressions */
 %type <expr> expr value call case_value otherwise limit_value fetch_first
 %type <when> whens
-%type <name> function_name type_name comparison any_operator trim_side is_what
+%type <name> function_name type_name long_type_name comparison any_operator trim_side is_what
 %type <number> type
 %type <flag> not
 %type <text> filter over partition
@@ -149,7 +152,7 @@ statement:
 	| COPY NAME NAME NAME copy_options
 		{
 			statement_copy(p, @3, $3, $4, $5);
-			query_finish(p, query_table(p, @2, NULL, $2));
+			query_finish(p, from_table_query(p, @2, NULL, $2));
 		}
 	| DECLARE NAME declare_words FOR query
 		{
@@ -167,15 +170,21 @@ statement:
 /* ==== queries ==== */
 
 query:
-	select_part tail				{ query_tail(p, $1, &$2); $$ = query_end(p, $1); }
-	| select						{ $$ = query_end(p, $1); }
-	| with select_part tail
-		{
-			query_tail(p, $2, &$3);
-			query_with(p, $2, $1);
-			$$ = query_end(p, $2);
-		}
-	| with select_part				{ query_with(p, $2, $1); $$ = query_end(p, $2); }
+	select
+	| query_with_tail
+	| with select_part				{ $$ = from_with(p, $1, @2, $2); }
+	| with query_with_tail			{ $$ = from_with(p, $1, @2, $2); }
+;
+
+query_with_tail:
+	sorted_query
+	| sorted_query limits			{ query_limit(p, @2, $1, &$2); }
+	| select_part limits			{ query_limit(p, @2, $1, &$2); }
+;
+
+sorted_query:
+	select_part ORDER BY			{ query_begin_sort(p, @2, $1); }
+	sorts							{ query_sort(p, $1, $5); }
 ;
 
 query_in_parentheses:
@@ -189,20 +198,29 @@ select_part:
 ;
 
 select:
-	SELECT							{ scope_open(p); }
-	distinct columns from where group having
-		{
-			SelectParts parts = {$3, $4, $5, $6, $7, $8};
+	select_head where group having	{ query_end_select(p, $1, $2, $3, $4); }
+	| VALUES						{ scope_open(p); }
+	rows							{ $$ = query_values(p, $3); }
+	| TABLE NAME					{ $$ = from_table_query(p, @2, NULL, $2); }
+	| TABLE NAME '.' NAME			{ $$ = from_table_query(p, @2, $2, $4); }
+	| union_head is_all select_part %prec UNION
+									{ $$ = query_combine(p, $1, @3, $2 ? "UNION ALL" : "UNION", $3); }
+	| select_part EXCEPT select_part	{ $$ = query_combine(p, $1, @3, "EXCEPT", $3); }
+	| select_part INTERSECT select_part { $$ = query_combine(p, $1, @3, "INTERSECT", $3); }
+;
 
-			$$ = query_select(p, &parts);
-		}
-	| VALUES rows					{ $$ = query_values(p, $2); }
-	| TABLE NAME					{ $$ = query_table(p, @2, NULL, $2); }
-	| TABLE NAME '.' NAME			{ $$ = query_table(p, @2, $2, $4); }
-	| select_part UNION is_all select_part %prec UNION
-									{ $$ = query_combine(p, $1, $3 ? "UNION ALL" : "UNION", $4); }
-	| select_part EXCEPT select_part	{ $$ = query_combine(p, $1, "EXCEPT", $3); }
-	| select_part INTERSECT select_part { $$ = query_combine(p, $1, "INTERSECT", $3); }
+select_head:
+	select_word distinct columns	{ $$ = query_select(p, (Text) {NULL, NULL}, $2, $3); }
+	| select_word FROM tables SELECT_LIST distinct columns FROM_END
+									{ $$ = query_select(p, $3.text, $5, $6); }
+;
+
+select_word:
+	SELECT							{ scope_open(p); }
+;
+
+union_head:
+	select_part UNION				{ from_note_union(p, $1); }
 ;
 
 is_all:
@@ -212,19 +230,17 @@ is_all:
 ;
 
 with:
-	WITH named_queries				{ $$ = $2; }
-	| WITH RECURSIVE named_queries	{ $$ = text_fill(p, "RECURSIVE @", $3); }
+	with_head query_in_parentheses	{ from_define(p, $1, @2, $2); }
 ;
 
-named_queries:
-	named_query
-	| named_queries ',' named_query { $$ = text_list(p, $1, ", ", $3); }
+with_head:
+	WITH recursive NAME optional_names AS	{ $$ = from_declare(p, NULL, $2, @3, &(Alias) {$3, $4}); }
+	| with ',' NAME optional_names AS		{ $$ = from_declare(p, $1, false, @3, &(Alias) {$3, $4}); }
 ;
 
-named_query:
-	NAME AS query_in_parentheses	{ $$ = query_name(p, $1, NULL, $3); }
-	| NAME '(' names ')' AS query_in_parentheses
-									{ $$ = query_name(p, $1, $3, $6); }
+recursive:
+	%empty							{ $$ = false; }
+	| RECURSIVE						{ $$ = true; }
 ;
 
 distinct:
@@ -234,14 +250,14 @@ distinct:
 ;
 
 columns:
-	column							{ $$ = expr_list(p, NULL, $1); }
-	| columns ',' column			{ $$ = expr_list(p, $1, $3); }
+	column
+	| columns ',' column			{ $$ = expr_list_join(p, $1, $3); }
 ;
 
 column:
-	expr
-	| expr AS NAME					{ $$ = $1; $$->name = $3; }
-	| expr NAME						{ $$ = $1; $$->name = $2; }
+	expr							{ $$ = expr_list(p, NULL, $1); }
+	| expr AS NAME					{ $$ = query_alias(p, $1, @3, $3, true); }
+	| expr NAME						{ $$ = query_alias(p, $1, @2, $2, false); }
 	| '*'							{ $$ = expr_star(p, @1, NULL); }
 	| NAME '.' '*'					{ $$ = expr_star(p, @1, $1); }
 ;
@@ -262,27 +278,21 @@ having:
 ;
 
 rows:
-	row								{ $$ = expr_list(p, NULL, $1); }
-	| rows ',' row					{ $$ = expr_list(p, $1, $3); }
+	row								{ $$ = query_row(p, @1, NULL, $1); }
+	| rows ',' row					{ $$ = query_row(p, @3, $1, $3); }
 ;
 
 row:
-	'(' list ')'					{ $$ = expr_row(p, @1, $2); }
-;
-
-tail:
-	ORDER BY sorts limits			{ $$ = $4; $$.sorts = $3; }
-	| ORDER BY sorts				{ $$ = (QueryTail) {.sorts = $3}; }
-	| limits
+	'(' list ')'					{ $$ = $2; }
 ;
 
 limits:
-	LIMIT limit_value				{ $$ = (QueryTail) {.limit = $2}; }
-	| OFFSET expr					{ $$ = (QueryTail) {.offset = $2}; }
-	| LIMIT limit_value OFFSET expr	{ $$ = (QueryTail) {.limit = $2,.offset = $4}; }
-	| OFFSET expr LIMIT limit_value	{ $$ = (QueryTail) {.limit = $4,.offset = $2}; }
-	| fetch_first					{ $$ = (QueryTail) {.limit = $1}; }
-	| OFFSET value NAME fetch_first	{ $$ = (QueryTail) {.limit = $4,.offset = $2}; }
+	LIMIT limit_value				{ $$ = (Limits) {.limit = $2}; }
+	| OFFSET expr					{ $$ = (Limits) {.offset = $2}; }
+	| LIMIT limit_value OFFSET expr	{ $$ = (Limits) {.limit = $2,.offset = $4}; }
+	| OFFSET expr LIMIT limit_value	{ $$ = (Limits) {.limit = $4,.offset = $2}; }
+	| fetch_first					{ $$ = (Limits) {.limit = $1}; }
+	| OFFSET value NAME fetch_first	{ $$ = (Limits) {.limit = $4,.offset = $2}; }
 ;
 
 /* the standard's form of LIMIT: OFFSET 5 ROWS FETCH FIRST 10 ROWS ONLY */
@@ -331,53 +341,43 @@ nulls:
 
 /* ---- FROM ---- */
 
-from:
-	%empty							{ $$ = (Text) {NULL, NULL}; }
-	| FROM tables					{ $$ = $2; }
-;
-
 tables:
 	table
-	| tables ',' table				{ $$ = text_list(p, $1, ", ", $3); }
+	| tables ',' table				{ $$ = from_list(p, &$1, &$3); }
 ;
 
 table:
-	NAME optional_alias				{ $$ = query_from_table(p, @1, NULL, $1, &$2); }
-	| NAME '.' NAME optional_alias	{ $$ = query_from_table(p, @1, $1, $3, &$4); }
-	| query_in_parentheses optional_alias	{ $$ = query_from_query(p, $1, &$2); }
-	| call optional_alias			{ $$ = query_from_function(p, $1, &$2); }
-	| LATERAL query_in_parentheses optional_alias	{ $$ = query_from_query(p, $2, &$3); }
-	| LATERAL call optional_alias	{ $$ = query_from_function(p, $2, &$3); }
+	NAME optional_alias				{ $$ = from_table(p, @1, NULL, $1, &$2); }
+	| NAME '.' NAME optional_alias	{ $$ = from_table(p, @1, $1, $3, &$4); }
+	| query_in_parentheses optional_alias	{ $$ = from_query(p, @1, $1, &$2); }
+	| call optional_alias			{ $$ = from_function(p, $1, &$2); }
+	| LATERAL query_in_parentheses optional_alias	{ $$ = from_query(p, @2, $2, &$3); }
+	| LATERAL call optional_alias	{ $$ = from_function(p, $2, &$3); }
 	| joined
-	| '(' joined ')'
-		{
-			p->statement->has_nested_join = true;
-			$$ = text_fill(p, "(@)", $2);
-		}
+	| '(' joined ')'				{ $$ = $2; }
 ;
 
 joined:
-	table join_kind table ON expr
-		{ $$ = text_fill(p, "@ @ @ ON @", $1, $2, $3, expr_condition(p, $5, BIND_NONE)); }
+	table join_kind table ON		{ p->scope->first_visible = $1.first; }
+	expr							{ $$ = from_join(p, &$1, (JoinKind) $2, &$3, $6); }
 	| table join_kind table USING '(' names ')'
-		{
-			scope_add_unknown(p);
-			$$ = text_fill(p, "@ @ @ USING @", $1, $2, $3, query_name_list_text(p, $6));
-		}
-	| table CROSS JOIN table		{ $$ = text_fill(p, "@ CROSS JOIN @", $1, $4); }
+									{ $$ = from_join_using(p, &$1, (JoinKind) $2, &$3, @6, $6); }
+	| table CROSS JOIN table		{ $$ = from_join(p, &$1, JOIN_CROSS, &$4, NULL); }
 	| table NATURAL join_kind table %prec JOIN
-		{
-			scope_add_unknown(p);
-			$$ = text_fill(p, "@ NATURAL @ @", $1, $3, $4);
-		}
+									{ $$ = from_join_using(p, &$1, (JoinKind) $3, &$4, @2, NULL); }
 ;
 
 join_kind:
-	JOIN							{ $$ = text_literal(p, "JOIN"); }
-	| INNER JOIN					{ $$ = text_literal(p, "JOIN"); }
-	| LEFT outer JOIN				{ $$ = text_literal(p, "LEFT JOIN"); }
-	| RIGHT outer JOIN				{ $$ = text_literal(p, "RIGHT JOIN"); }
-	| FULL outer JOIN				{ $$ = text_literal(p, "FULL JOIN"); }
+	JOIN							{ $$ = JOIN_INNER; }
+	| INNER JOIN					{ $$ = JOIN_INNER; }
+	| LEFT outer JOIN				{ $$ = JOIN_LEFT; }
+	| RIGHT outer JOIN				{ $$ = JOIN_RIGHT; }
+	| FULL outer JOIN
+		{
+			parser_fail_hint(p, @1, "0A000", "FULL JOIN is not supported",
+							 "Combine two left joins with UNION.");
+			$$ = JOIN_LEFT;
+		}
 ;
 
 outer:
@@ -391,10 +391,13 @@ optional_alias:
 ;
 
 alias:
-	NAME							{ $$ = (Alias) {$1, NULL}; }
-	| AS NAME						{ $$ = (Alias) {$2, NULL}; }
-	| NAME '(' names ')'			{ $$ = (Alias) {$1, $3}; }
-	| AS NAME '(' names ')'			{ $$ = (Alias) {$2, $4}; }
+	NAME optional_names				{ $$ = (Alias) {$1, $2}; }
+	| AS NAME optional_names		{ $$ = (Alias) {$2, $3}; }
+;
+
+optional_names:
+	%empty							{ $$ = NULL; }
+	| '(' names ')'					{ $$ = $2; }
 ;
 
 names:
@@ -468,24 +471,30 @@ value:
 	STRING							{ $$ = expr_string(p, @1, $1); }
 	| NUMBER						{ $$ = expr_number(p, @1, $1); }
 	| PARAMETER						{ $$ = expr_parameter(p, @1, $1); }
-	| TRUE_							{ $$ = expr_literal(p, @1, PG_BOOL, "bool", "1"); }
-	| FALSE_						{ $$ = expr_literal(p, @1, PG_BOOL, "bool", "0"); }
-	| NULL_							{ $$ = expr_literal(p, @1, PG_UNKNOWN, NULL, "NULL"); $$->is_null = true; }
+	| TRUE_							{ $$ = expr_bool(p, @1, true); }
+	| FALSE_						{ $$ = expr_bool(p, @1, false); }
+	| NULL_							{ $$ = expr_null(p, @1); }
 	| SESSION_WORD					{ $$ = expr_session_word(p, @1, $1); }
 	| NAME							{ $$ = expr_column(p, @1, NULL, $1); }
 	| NAME '.' NAME					{ $$ = expr_column(p, @1, $1, $3); }
-	| NAME '.' NAME '.' NAME		{ $$ = expr_column(p, @1, $3, $5); }
-	| NAME STRING					{ $$ = expr_cast(p, expr_string(p, @2, $2), expr_type_named(p, @1, $1)); }
+	| NAME '.' NAME '.' NAME		{ $$ = expr_column(p, @1, expr_in_schema(p, @1, $1, $3), $5); }
+	| NAME STRING					{ $$ = expr_cast(p, expr_string(p, @2, $2), @1, expr_type_named(p, @1, $1)); }
+	| long_type_name STRING			{ $$ = expr_cast(p, expr_string(p, @2, $2), @1, expr_type_named(p, @1, $1)); }
 	| call
-	| CAST '(' expr AS type ')'		{ $$ = expr_cast(p, $3, (PgType) $5); }
-	| value TYPECAST type			{ $$ = expr_cast(p, $1, (PgType) $3); }
+	| CAST '(' expr AS type ')'		{ $$ = expr_cast(p, $3, @5, (PgType) $5); }
+	| value TYPECAST type			{ $$ = expr_cast(p, $1, @3, (PgType) $3); }
 	| '(' expr ')'					{ $$ = $2; }
-	| '(' expr ',' list ')'			{ $$ = expr_row(p, @1, expr_list_prepend($2, $4)); }
+	| '(' expr ',' list ')'
+		{
+			parser_fail_hint(p, @1, "0A000", "row constructors are not supported",
+							 "Name or compare the columns one by one.");
+			$$ = $2;
+		}
 	| query_in_parentheses %prec SIGN	{ $$ = query_as_value(p, @1, $1); }
 	| EXISTS query_in_parentheses	{ $$ = query_exists(p, @1, $2); }
 	| ARRAY query_in_parentheses	{ $$ = query_as_array(p, @1, $2); }
 	| ARRAY '[' list ']'			{ $$ = expr_array(p, @1, $3); }
-	| ARRAY BRACKETS				{ $$ = expr_array(p, @1, NULL); }
+	| ARRAY BRACKETS				{ $$ = expr_string(p, @1, BYTES_LITERAL("{}")); $$->name = "array"; }
 	| value '[' expr ']'			{ $$ = expr_element(p, $1, $3); }
 	| '(' expr ')' '.' NAME			{ $$ = expr_field(p, $2, $5); }
 	| case_value
@@ -499,9 +508,9 @@ value:
 	| value '^' value				{ $$ = expr_binary(p, $1, @2, "^", $3); }
 	| value OPERATOR_NAME value		{ $$ = expr_binary(p, $1, @2, $2, $3); }
 	| value OPERATOR '(' NAME '.' any_operator ')' value %prec OPERATOR
-									{ $$ = expr_binary(p, $1, @6, $6, $8); }
-	| value COLLATE NAME			{ $$ = $1; }
-	| value COLLATE NAME '.' NAME	{ $$ = $1; }
+									{ $$ = expr_binary(p, $1, @6, expr_in_schema(p, @4, $4, $6), $8); }
+	| value COLLATE NAME			{ $$ = expr_collate(p, $1, @3, $3); }
+	| value COLLATE NAME '.' NAME	{ $$ = expr_collate(p, $1, @3, expr_in_schema(p, @3, $3, $5)); }
 ;
 
 any_operator:
@@ -542,16 +551,16 @@ otherwise:
 
 call:
 	function_name '(' ')' filter over
-		{ $$ = expr_call(p, &(Call) {.name = $1,.at = @1,.tail = text_list(p, $4, "", $5)}); }
+		{ $$ = expr_call(p, &(Call) {.name = $1,.at = @1,.filter = $4,.over = $5}); }
 	| function_name '(' '*' ')' filter over
 		{
 			$$ = expr_call(p, &(Call) {.name = $1,.at = @1,.is_star = true,
-						   .tail = text_list(p, $5, "", $6)});
+						   .filter = $5,.over = $6});
 		}
 	| function_name '(' distinct list sorted ')' filter over
 		{
 			$$ = expr_call(p, &(Call) {.name = $1,.at = @1,.arguments = $4,.is_distinct = $3,
-						   .sorts = $5,.tail = text_list(p, $7, "", $8)});
+						   .sorts = $5,.filter = $7,.over = $8});
 		}
 	| EXTRACT '(' NAME FROM expr ')'
 		{ $$ = expr_call_simple(p, @1, "extract", expr_string(p, @3, bytes_from_cstr($3)), $5, NULL); }
@@ -574,8 +583,8 @@ call:
 ;
 
 function_name:
-	NAME
-	| NAME '.' NAME					{ $$ = $3; }
+	NAME							{ expr_check_function(p, @1, $1); }
+	| NAME '.' NAME					{ $$ = expr_in_schema(p, @1, $1, $3); expr_check_function(p, @1, $3); }
 ;
 
 sorted:
@@ -592,7 +601,7 @@ trim_side:
 filter:
 	%empty							{ $$ = (Text) {NULL, NULL}; }
 	| FILTER '(' WHERE expr ')'
-		{ $$ = text_fill(p, " FILTER (WHERE @)", expr_condition(p, $4, BIND_NONE)); }
+		{ $$ = text_fill(p, " FILTER (WHERE @)", expr_clause(p, $4, "FILTER")); }
 ;
 
 over:
@@ -601,7 +610,7 @@ over:
 	| OVER '(' partition ORDER BY sorts ')'
 		{
 			$$ = text_fill(p, " OVER (@)",
-						   text_list(p, $3, " ", text_fill(p, "ORDER BY @", query_sort_text(p, NULL, $6))));
+						   text_list(p, $3, " ", text_fill(p, "ORDER BY @", query_sort_text(p, $6))));
 		}
 ;
 
@@ -614,17 +623,26 @@ partition:
 
 type:
 	type_name						{ $$ = expr_type_named(p, @1, $1); }
-	| type_name '(' list ')'		{ $$ = expr_type_named(p, @1, $1); }
-	| type BRACKETS					{ $$ = PG_TEXT_ARRAY; }
-	| type_name WITH NAME NAME		{ $$ = expr_type_named(p, @1, $1); }
-	| type_name WITHOUT NAME NAME	{ $$ = expr_type_named(p, @1, $1); }
+	| type_name '(' list ')'
+		{
+			parser_fail_hint(p, @2, "0A000", "type modifiers are not supported",
+							 "Use round(x, 2) for a number, left(x, 10) for a text, or date_trunc() for a time.");
+			$$ = PG_TEXT;
+		}
+	| type BRACKETS					{ $$ = expr_array_type(p, @1, (PgType) $1); }
 ;
 
 type_name:
 	NAME
-	| NAME '.' NAME					{ $$ = $3; }
-	| NAME PRECISION				{ $$ = "float8"; }
-	| NAME VARYING					{ $$ = "varchar"; }
+	| NAME '.' NAME					{ $$ = expr_in_schema(p, @1, $1, $3); }
+	| long_type_name
+;
+
+long_type_name:
+	NAME PRECISION				{ $$ = parser_printf(p, "%s precision", $1); }
+	| NAME VARYING					{ $$ = parser_printf(p, "%s varying", $1); }
+	| NAME WITH NAME NAME			{ $$ = parser_printf(p, "%s with %s %s", $1, $3, $4); }
+	| NAME WITHOUT NAME NAME		{ $$ = parser_printf(p, "%s without %s %s", $1, $3, $4); }
 ;
 
 /* ==== the session ==== */

@@ -6,8 +6,8 @@
 #ifndef CONSOLE_PARSER_LEX_H
 #define CONSOLE_PARSER_LEX_H
 
-/* The generated header needs the types of query.h, and includes nothing. */
-#include "query.h"
+/* The generated header needs the types of from.h, and includes nothing. */
+#include "from.h"
 
 #include "console/grammar.h"
 

@@ -15,6 +15,7 @@
 #include "parser.h"
 
 static void text_add(Text *text, Text more);
+static int position_of(Parser *p, size_t at);
 static size_t length_of(Text text);
 static bool is_delimiter(char c);
 
@@ -47,7 +48,7 @@ parser_fail(Parser *p, size_t at, const char *sqlstate, const char *format, ...)
 	vsnprintf(message, sizeof(message), format, args);
 	va_end(args);
 	console_fail(p->error, sqlstate, "%s", message);
-	p->error->position = parser_position(p->text, at);
+	p->error->position = position_of(p, at);
 }
 
 void
@@ -57,7 +58,20 @@ parser_fail_hint(Parser *p, size_t at, const char *sqlstate,
 	if (parser_has_failed(p))
 		return;
 	parser_fail(p, at, sqlstate, "%s", message);
-	snprintf(p->error->hint, sizeof(p->error->hint), "%s", hint);
+	(void) console_hint(p->error, hint);
+}
+
+void
+parser_fail_with(Parser *p, size_t at, const ConsoleError *error)
+{
+	parser_fail_hint(p, at, error->sqlstate, error->message, error->hint);
+}
+
+void
+parser_pretend(Parser *p, size_t at, const char *what)
+{
+	p->pretended = what;
+	p->pretended_at = at;
 }
 
 bool
@@ -66,14 +80,21 @@ parser_has_failed(const Parser *p)
 	return p->error->sqlstate[0] != '\0';
 }
 
-int
-parser_position(Bytes text, size_t at)
+const char *
+parser_printf(Parser *p, const char *format, ...)
 {
-	int position = 1;
+	va_list args;
+	size_t size;
+	char *text;
 
-	for (size_t i = 0; i < at && i < text.len; i++)
-		position += (text.data[i] & 0xc0) != 0x80;
-	return position;
+	va_start(args, format);
+	size = (size_t) vsnprintf(NULL, 0, format, args) + 1;
+	va_end(args);
+	text = parser_alloc(p, size);
+	va_start(args, format);
+	vsnprintf(text, size, format, args);
+	va_end(args);
+	return text;
 }
 
 Text
@@ -92,22 +113,14 @@ text_bytes(Parser *p, Bytes bytes)
 	return (Text) {piece, piece};
 }
 
-/* A name in double quotes, for SQLite. */
 Text
-text_name(Parser *p, const char *name)
+text_position(Parser *p, size_t at)
 {
-	char *quoted = parser_alloc(p, strlen(name) * 2 + 3);
-	char *out = quoted;
+	const int position = parser_has_failed(p) ? 0 : position_of(p, at);
+	Text text = text_literal(p, parser_printf(p, "%d", position));
 
-	*out++ = '"';
-	for (const char *c = name; *c != '\0'; c++)
-	{
-		if (*c == '"')
-			*out++ = '"';
-		*out++ = *c;
-	}
-	*out = '"';
-	return text_literal(p, quoted);
+	text.first->kind = PIECE_POSITION;
+	return text;
 }
 
 /*
@@ -192,16 +205,35 @@ text_add(Text *text, Text more)
 	text->last = more.last;
 }
 
-bool
-text_has_column(Parser *p, Text text)
+Piece *
+text_next(Parser *p, Text text, const Piece *piece)
 {
-	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
+	parser_spend(p, 1);
+	if (piece == text.last || parser_has_failed(p))
+		return NULL;
+	return piece == NULL ? text.first : piece->next;
+}
+
+bool
+text_equal(Parser *p, Text a, Text b)
+{
+	const Piece *x = NULL;
+	const Piece *y = NULL;
+
+	for (;;)
 	{
-		parser_spend(p, 1);
-		if (piece->is_column)
-			return true;
+		x = text_next(p, a, x);
+		y = text_next(p, b, y);
+		if (x == NULL || y == NULL)
+			return x == y;
+		if (x->kind == PIECE_POSITION && y->kind == PIECE_POSITION)
+			continue;
+		if (x->len != y->len)
+			return false;
+		parser_spend(p, x->len / 16);
+		if (memcmp(x->text, y->text, x->len) != 0)
+			return false;
 	}
-	return false;
 }
 
 const char *
@@ -225,6 +257,10 @@ text_write(Parser *p, Text text)
 {
 	Buf out;
 
+	/* A column's piece can be long, and costs little to repeat. */
+	parser_spend(p, length_of(text));
+	if (parser_has_failed(p))
+		return "";
 	buf_init(&out, p->work_mcx);
 	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
 	{
@@ -234,7 +270,22 @@ text_write(Parser *p, Text text)
 			buf_put_u8(&out, ' ');
 		buf_append(&out, piece->text, piece->len);
 	}
-	return mcx_strndup(p->mcx, out.data, out.len);
+	buf_put_u8(&out, 0);
+	return (const char *) out.data;
+}
+
+/* Counting starts from the last position, which is usually near. */
+static int
+position_of(Parser *p, size_t at)
+{
+	const size_t low = size_min(size_min(at, p->text.len), p->counted_at);
+	const size_t high = size_max(size_min(at, p->text.len), p->counted_at);
+	const int n = (int) utf8_count(bytes_make(p->text.data + low, high - low));
+
+	p->work += (high - low) / 16;
+	p->counted += at < p->counted_at ? -n : n;
+	p->counted_at = size_min(at, p->text.len);
+	return p->counted + 1;
 }
 
 static size_t

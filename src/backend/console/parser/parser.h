@@ -9,9 +9,9 @@
  * costs nothing. For that reason a Text may be used only once.
  *
  * Each piece consists of whole tokens, and text_write() keeps the pieces apart.
- * A client's text reaches SQLite only as one token: a name in quotes
- * (text_name()), a string in quotes (text_string()), or a number with its sign.
- * All other pieces are constants of the server.
+ * A client's text reaches SQLite only as one token: a string in quotes
+ * (text_string()), or a number with its sign.  All other pieces, including all
+ * names, come from the server.
  */
 #ifndef CONSOLE_PARSER_PARSER_H
 #define CONSOLE_PARSER_PARSER_H
@@ -23,12 +23,28 @@
 /* a message of the protocol counts them in 16 bits */
 #define SQL_MAX_PARAMETERS 65535
 
+/* what the rules of scope.h have to know of a piece */
+typedef enum PieceKind
+{
+	PIECE_PLAIN,
+	PIECE_COLUMN,
+	PIECE_AGGREGATE, /* the name of such a function */
+	PIECE_WINDOW,
+	PIECE_POSITION /* for an error at run time; see text_position() */
+} PieceKind;
+
 typedef struct Piece
 {
 	struct Piece *next;
 	const char *text;
 	uint32_t len;
-	bool is_column; /* of a table: see scope.h */
+	PieceKind kind;
+
+	/* of a column or function */
+	const char *name;
+	uint32_t at;
+	uint16_t level; /* of the scope that it belongs to */
+	bool is_grouped;
 } Piece;
 
 /* all zero: an empty text */
@@ -48,24 +64,33 @@ typedef struct Parser
 	const PgType *types; /* of the parameters, as the client says */
 	uint32_t ntypes;
 	uint32_t parameter_cap;
+	size_t counted_at; /* text_position() has counted the characters so far */
+	int counted;
 
 	/* scan.c */
 	Bytes text;
-	size_t at;		 /* of what comes next */
-	size_t token_at; /* of the last token */
-	int token;		 /* the last token, 0 at first */
-	bool has_string; /* it is a string constant, */
-	bool has_secret; /* or follows the word PASSWORD */
-	bool in_query;	 /* which words are keywords? */
-	Bytes secret;	 /* a password, to be wiped */
+	size_t at;					   /* of what comes next */
+	size_t token_at;			   /* of the last token */
+	int token;					   /* the last token, 0 at first */
+	bool has_string;			   /* it is a string constant, */
+	bool has_secret;			   /* or follows the word PASSWORD */
+	bool in_query;				   /* which words are keywords? */
+	Bytes secret;				   /* a password, to be wiped */
+	struct Reordering *reordering; /* of the innermost SELECT with a FROM */
 
 	/* statement.c */
 	uint32_t user_options; /* each UserOption that was given */
 
-	/* scope.c, query.c */
+	/* scope.c, from.c */
 	struct Scope *scope;	 /* of the innermost SELECT */
 	struct NamedQuery *with; /* the newest first */
-	uint32_t nsets;			 /* that appear in lists of columns */
+	uint32_t ntables;		 /* that have been given a name for SQLite */
+	struct TableUse *uses;	 /* of names without a schema, the newest first */
+	bool reads_catalogue;
+
+	/* see parser_pretend() */
+	const char *pretended; /* NULL: nothing */
+	size_t pretended_at;
 } Parser;
 
 /* Zeroed memory that lives as long as the parser. */
@@ -85,9 +110,19 @@ extern void parser_fail(Parser *p, size_t at, const char *sqlstate,
 /* Like parser_fail(), with a hint. */
 extern void parser_fail_hint(Parser *p, size_t at, const char *sqlstate,
 							 const char *message, const char *hint);
+/* Like parser_fail(), with an error that another module has made. */
+extern void parser_fail_with(Parser *p, size_t at, const ConsoleError *error);
+/*
+ * The query uses something that behaves as in PostgreSQL only as far as clients
+ * need it to explore the catalogue.  It is refused unless it reads that.
+ * what: "type \"name\""
+ */
+extern void parser_pretend(Parser *p, size_t at, const char *what);
 extern bool parser_has_failed(const Parser *p);
-/* Clients count characters, from 1. */
-extern int parser_position(Bytes text, size_t at);
+
+/* A string in the memory of the parser. */
+extern const char *parser_printf(Parser *p, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* ---- texts ---- */
 
@@ -95,8 +130,8 @@ extern int parser_position(Bytes text, size_t at);
 extern Text text_literal(Parser *p, const char *text);
 extern Text text_bytes(Parser *p, Bytes bytes);
 
-/* "name", quoted for SQLite */
-extern Text text_name(Parser *p, const char *name);
+/* The position of a byte as clients count it: in characters, from 1. */
+extern Text text_position(Parser *p, size_t at);
 
 /* 'string'; bytes that are no text appear as '\x...' */
 extern Text text_string(Parser *p, Bytes string);
@@ -117,15 +152,21 @@ text_is_empty(Text text)
 	return text.first == NULL;
 }
 
-/* Does it name a column of a table? */
-extern bool text_has_column(Parser *p, Text text);
+/*
+ * The piece after this one, the first for NULL, or NULL at the end.  This and
+ * text_equal() also work on a text that has become part of another.
+ */
+extern Piece *text_next(Parser *p, Text text, const Piece *piece);
+
+/* Are they the same expression? */
+extern bool text_equal(Parser *p, Text a, Text b);
 
 /*
  * The pieces without separators and with a zero byte, in the memory of the
  * parser.
  */
 extern const char *text_join(Parser *p, Text text);
-/* The pieces as SQL for SQLite, in the memory of the statement. */
+/* The pieces as SQL for SQLite, in the memory of the parser. */
 extern const char *text_write(Parser *p, Text text);
 
 #endif /* CONSOLE_PARSER_PARSER_H */

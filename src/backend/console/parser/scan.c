@@ -48,6 +48,20 @@ typedef struct Raw
 	size_t tag_bytes; /* RAW_DOLLAR_STRING: of $tag$ */
 } Raw;
 
+/*
+ * A SELECT whose tokens are given in another order than that of the text.  The
+ * grammar must know the tables before it can translate the select list, so
+ * "SELECT a FROM t WHERE" becomes SELECT FROM t SELECT_LIST a FROM_END WHERE.
+ */
+typedef struct Reordering
+{
+	struct Reordering *outer;
+	size_t list_at;
+	size_t from_at;
+	size_t from_end;
+	bool is_in_list;
+} Reordering;
+
 /* where a word is a keyword */
 enum
 {
@@ -74,7 +88,6 @@ static const Word keywords[] = {
 
 static const char operator_characters[] = "~!@#^&|`?+-*/%<>=";
 
-static bool is_name(Bytes text, const Raw *raw, const char *name, size_t len);
 static Raw scan_raw(Bytes text, size_t at);
 static bool skip_blanks(Bytes text, size_t *at);
 static size_t skip_comment(Bytes text, size_t at);
@@ -82,6 +95,8 @@ static size_t quoted_end(Bytes text, size_t at, bool has_escapes);
 static Raw scan_dollar(Bytes text, Raw raw);
 static size_t number_end(Bytes text, size_t at);
 static size_t operator_end(Bytes text, size_t at);
+static int reorder(Parser *p, Raw *raw);
+static size_t find_clause(Parser *p, size_t at, bool *is_from);
 static int lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
 static int find_word(Parser *p, const Raw *raw, const char *name);
 static int lex_name(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
@@ -135,56 +150,6 @@ lower(uint8_t c)
 	return (char) (c >= 'A' && c <= 'Z' ? c | 32 : c);
 }
 
-/*
- * Find the first mention of `name` or `table.name`, for the position of an
- * error.
- */
-bool
-scan_find_name(Bytes text, const char *name, size_t *at)
-{
-	const char *dot = strchr(name, '.');
-	size_t len = dot == NULL ? strlen(name) : (size_t) (dot - name);
-	Raw raw = scan_raw(text, 0);
-
-	for (; raw.kind != RAW_END && raw.kind != RAW_UNFINISHED;
-		 raw = scan_raw(text, raw.end))
-	{
-		Raw second;
-
-		if (!is_name(text, &raw, name, len))
-			continue;
-		*at = raw.begin;
-		if (dot == NULL)
-			return true;
-		second = scan_raw(text, raw.end);
-		if (byte_at(text, second.begin) != '.')
-			continue;
-		second = scan_raw(text, second.end);
-		if (is_name(text, &second, dot + 1, strlen(dot + 1)))
-			return true;
-	}
-	return false;
-}
-
-/* Is the token this name?  An unquoted word is compared in lower case. */
-static bool
-is_name(Bytes text, const Raw *raw, const char *name, size_t len)
-{
-	bool is_quoted = raw->kind == RAW_QUOTED_NAME;
-	const uint8_t *word = text.data + raw->begin + is_quoted;
-
-	if ((!is_quoted && raw->kind != RAW_WORD) ||
-		raw->end - raw->begin != len + 2 * is_quoted)
-		return false;
-	for (size_t i = 0; i < len; i++)
-	{
-		if ((is_quoted ? (char) word[i] : lower(word[i])) != name[i])
-			return false;
-	}
-	return true;
-}
-
-/* The length of the first statement, including its semicolon. */
 bool
 scan_is_admin_word(const char *word)
 {
@@ -195,6 +160,7 @@ scan_is_admin_word(const char *word)
 	return false;
 }
 
+/* The length of the first statement, including its semicolon. */
 size_t
 scan_first_length(Bytes text)
 {
@@ -435,7 +401,8 @@ operator_end(Bytes text, size_t at)
 	size_t end = at;
 	bool may_end_in_sign = false;
 
-	while (is_operator(byte_at(text, end)))
+	/* Without a limit, each + of a long row would scan all the others. */
+	while (is_operator(byte_at(text, end)) && end - at < NAME_MAX_BYTES)
 	{
 		uint8_t c = text.data[end];
 		uint8_t next = byte_at(text, end + 1);
@@ -459,8 +426,8 @@ operator_end(Bytes text, size_t at)
 int
 grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 {
-	Raw raw = scan_raw(p->text, p->at);
-	int token = 0;
+	Raw raw;
+	int token = reorder(p, &raw);
 
 	p->has_secret = p->token == PASSWORD || p->token == SECRET;
 	p->has_string = false;
@@ -468,7 +435,7 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 	p->at = raw.end;
 	*location = (uint32_t) raw.begin;
 	parser_spend(p, 1);
-	switch (raw.kind)
+	switch (token != 0 ? RAW_END : raw.kind)
 	{
 		case RAW_END:
 			break;
@@ -519,6 +486,82 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 		p->in_query = true;
 	p->token = token;
 	return token;
+}
+
+/*
+ * Find the next token in the order of a Reordering.  Returns 0, or the token
+ * that the grammar gets in its place.
+ */
+static int
+reorder(Parser *p, Raw *raw)
+{
+	Reordering *select = p->reordering;
+	bool is_from = false;
+
+	if (p->token == SELECT)
+	{
+		const size_t from_at = find_clause(p, p->at, &is_from);
+
+		if (is_from)
+		{
+			select = parser_alloc(p, sizeof(*select));
+			*select = (Reordering) {p->reordering, p->at, .from_at = from_at};
+			select->from_end = find_clause(p, from_at + 4, &is_from);
+			p->reordering = select;
+			p->at = from_at;
+		}
+	}
+	else if (p->token == SELECT_LIST)
+	{
+		select->is_in_list = true;
+		p->at = select->list_at;
+	}
+	else if (p->token == FROM_END)
+	{
+		p->at = select->from_end;
+		select = p->reordering = select->outer;
+	}
+	*raw = scan_raw(p->text, p->at);
+	if (select == NULL ||
+		raw->begin < (select->is_in_list ? select->from_at : select->from_end))
+		return 0;
+	return select->is_in_list ? FROM_END : SELECT_LIST;
+}
+
+/* Where the next clause of a SELECT begins, or where the SELECT ends. */
+static size_t
+find_clause(Parser *p, size_t at, bool *is_from)
+{
+	static const char *const clauses[] = {
+		"from",	  "where", "group", "having",	 "order", "limit",
+		"offset", "fetch", "union", "intersect", "except"};
+	bool is_name = false; /* the next word is no keyword */
+	uint32_t depth = 0;
+
+	for (;;)
+	{
+		const Raw raw = scan_raw(p->text, at);
+		const Bytes word =
+			bytes_make(p->text.data + raw.begin, raw.end - raw.begin);
+		const int c = raw.kind == RAW_OTHER ? word.data[0] : 0;
+		const bool is_keyword = raw.kind == RAW_WORD && !is_name && depth == 0;
+
+		parser_spend(p, 1 + (raw.end - at) / 16);
+		*is_from = is_keyword && bytes_equal_nocase(word, "from");
+		if (raw.kind == RAW_END || raw.kind == RAW_UNFINISHED || c == ';' ||
+			(c == ')' && depth == 0) || parser_has_failed(p))
+			return raw.begin;
+		for (size_t i = 0; is_keyword && i < lengthof(clauses); i++)
+			if (bytes_equal_nocase(word, clauses[i]))
+				return raw.begin;
+		depth += (c == '(') - (c == ')');
+		/* No clause begins in IS DISTINCT FROM or WITHIN GROUP. */
+		is_name =
+			c == '.' || (is_keyword && (bytes_equal_nocase(word, "as") ||
+										bytes_equal_nocase(word, "within") ||
+										bytes_equal_nocase(word, "distinct")));
+		at = raw.end;
+	}
 }
 
 /* The token of an unquoted word.  Its value is the word in lower case. */

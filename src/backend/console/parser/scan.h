@@ -15,9 +15,6 @@
  */
 extern size_t scan_first_length(Bytes text);
 
-/* Where the name "a" or "t.a" stands first, as a word or in double quotes. */
-extern bool scan_find_name(Bytes text, const char *name, size_t *at);
-
 /* a word in lower case; empty: something else, or too long */
 typedef struct ScanWord
 {

@@ -1,22 +1,22 @@
 /*
  * scope.c
- *    What the columns in a SELECT refer to.
+ *    What the names in a SELECT refer to, and the rules for aggregates.
  */
 #include "server.h"
 
+/* lib and utils */
+#include "lib/array.h"
+
 /* this layer and below */
 #include "scope.h"
-#include "console/sqlfunctions.h"
 
-struct Scope
+typedef struct Span
 {
-	Scope *outer;
-	Column *mentioned;
-	Source *sources;  /* the newest first */
-	bool has_unknown; /* and others */
-};
+	struct Span *next;
+	Text text;
+} Span;
 
-static void settle(Parser *p, Column *column, const Source *source);
+static void mark_grouped(Parser *p, const Scope *scope, Text text);
 
 void
 scope_open(Parser *p)
@@ -24,153 +24,169 @@ scope_open(Parser *p)
 	Scope *scope = parser_alloc(p, sizeof(*scope));
 
 	scope->outer = p->scope;
+	scope->level = p->scope == NULL ? 0 : p->scope->level + 1;
 	p->scope = scope;
 }
 
-Scope *
-scope_outer(const Scope *scope)
-{
-	return scope->outer;
-}
-
-/*
- * Leave a scope and resolve the columns that it mentions.  Unresolved columns
- * pass to the outer scope.
- */
 void
 scope_close(Parser *p)
 {
+	Assert(p->scope->outer != NULL);
+	p->scope = p->scope->outer;
+}
+
+void
+scope_insert(Parser *p, uint32_t index, const Column *column)
+{
 	Scope *scope = p->scope;
-	Column *next;
 
-	Assert(scope != NULL);
-	for (Column *column = scope->mentioned; column != NULL; column = next)
-	{
-		const Source *source = scope->sources;
-
-		next = column->next;
-		while (source != NULL && !parser_has_failed(p) &&
-			   (strcmp(source->column, column->name) != 0 ||
-				(column->table != NULL &&
-				 strcmp(source->table, column->table) != 0)))
-		{
-			parser_spend(p, 1);
-			source = source->next;
-		}
-		if (source != NULL)
-			settle(p, column, source);
-		else if (scope->outer != NULL)
-		{
-			column->next = scope->outer->mentioned;
-			scope->outer->mentioned = column;
-		}
-		parser_spend(p, 1);
-	}
-	p->scope = scope->outer;
+	Assert(index <= scope->ncolumns);
+	parser_spend(p, 2 * sizeof(*column) + scope->ncolumns - index);
+	array_reserve(p->work_mcx, scope->columns, scope->cap, scope->ncolumns + 1);
+	memmove(&scope->columns[index + 1], &scope->columns[index],
+			(scope->ncolumns++ - index) * sizeof(*column));
+	scope->columns[index] = *column;
 }
 
-/*
- * Give a column the type of its source.  An element of a set is renamed to the
- * column `value` of json_each().
- */
-static void
-settle(Parser *p, Column *column, const Source *source)
+uint32_t
+scope_search(Parser *p, const Scope *scope, uint32_t first, uint32_t end,
+			 const char *table, const char *name, Column **found)
 {
-	Assert(column->piece != NULL);
-	if (source->type != PG_UNKNOWN)
+	uint32_t n = 0;
+
+	parser_spend(p, 1 + end - first);
+	for (uint32_t i = first; i < end && !parser_has_failed(p); i++)
 	{
-		column->type = source->type;
-		column->is_guess = source->is_guess;
-	}
-	if (source->is_element)
-	{
-		Text text = text_fill(p, "@.value", text_name(p, source->table));
+		Column *column = &scope->columns[i];
 
-		/*
-		 * the piece is already part of a text: it takes the bytes of the new
-		 * ones
-		 */
-		column->piece->text = text_join(p, text);
-		column->piece->len = (uint32_t) strlen(column->piece->text);
-	}
-}
-
-/*
- * Note a reference to a column, and set *text.  The type is a guess until
- * scope_close(), because FROM may come later.
- */
-Column *
-scope_mention(Parser *p, const char *table, const char *name, Text *text)
-{
-	Column *column = parser_alloc(p, sizeof(*column));
-	Text quoted = text_name(p, name);
-
-	Assert(p->scope != NULL);
-	if (table != NULL)
-		quoted = text_fill(p, "@.@", text_name(p, table), quoted);
-	*text = text_literal(p, text_join(p, quoted));
-	column->piece = text->first;
-	column->piece->is_column = true;
-	column->table = table;
-	column->name = name;
-	if (sql_column_hook != NULL)
-	{
-		SqlColumn known = sql_column_hook(name);
-
-		column->type = known.type;
-		column->is_guess = true;
-		column->has_nulls = known.has_nulls;
-	}
-	column->next = p->scope->mentioned;
-	p->scope->mentioned = column;
-	return column;
-}
-
-void
-scope_add(Parser *p, const Source *source)
-{
-	Source *copy = parser_alloc(p, sizeof(*copy));
-
-	*copy = *source;
-	copy->next = p->scope->sources;
-	p->scope->sources = copy;
-}
-
-void
-scope_add_unknown(Parser *p)
-{
-	p->scope->has_unknown = true;
-}
-
-/*
- * The columns that `table.*` stands for, or `*` if table is NULL.  Returns NULL
- * if SQLite must expand the star.
- */
-const Source *
-scope_columns(Parser *p, const char *table)
-{
-	const Source *sources = p->scope->sources;
-	Source *found = NULL;
-	Source **end = &found;
-
-	if (table == NULL && p->scope->has_unknown)
-		return NULL;
-	for (const Source *source = sources; source != NULL; source = source->next)
-	{
-		if (table != NULL && strcmp(source->table, table) != 0)
+		if (strcmp(column->name, name) != 0 ||
+			(table == NULL ? column->is_merged :
+							 strcmp(column->table, table) != 0))
 			continue;
-		/* Of two columns with the same name, only * can mean the second one. */
-		for (const Source *other = found; other != NULL; other = other->next)
-		{
-			parser_spend(p, 1);
-			if (strcmp(other->column, source->column) == 0 &&
-				strcmp(other->table, source->table) == 0)
-				return NULL;
-		}
-		*end = parser_alloc(p, sizeof(*source));
-		**end = *source;
-		(*end)->next = NULL;
-		end = &(*end)->next;
+		*found = column;
+		n++;
 	}
-	return found;
+	return n;
+}
+
+bool
+scope_has_table(Parser *p, const Scope *scope, const char *table)
+{
+	parser_spend(p, scope->ncolumns);
+	for (uint32_t i = scope->first_visible; i < scope->ncolumns; i++)
+		if (strcmp(scope->columns[i].table, table) == 0)
+			return true;
+	return false;
+}
+
+/* ---- aggregates ---- */
+
+Text
+scope_piece(Parser *p, const Scope *scope, PieceKind kind, uint32_t at,
+			const char *name, const char *sqlite)
+{
+	Text text = text_literal(p, sqlite);
+
+	parser_spend(p, text.first->len / 16);
+	text.first->kind = kind;
+	text.first->name = name;
+	text.first->at = at;
+	text.first->level = scope->level;
+	return text;
+}
+
+void
+scope_note(Parser *p, Scope *scope, Text text)
+{
+	Span *span = parser_alloc(p, sizeof(*span));
+
+	*span = (Span) {scope->spans, text};
+	scope->spans = span;
+}
+
+const Piece *
+scope_find_piece(Parser *p, const Scope *scope, Text text, PieceKind kind)
+{
+	const Piece *piece = NULL;
+
+	while ((piece = text_next(p, text, piece)) != NULL)
+		if (piece->kind == kind && piece->level == scope->level)
+			break;
+	return piece;
+}
+
+void
+scope_forbid_windows(Parser *p, Text text, const char *clause)
+{
+	const Piece *piece = scope_find_piece(p, p->scope, text, PIECE_WINDOW);
+
+	if (piece != NULL)
+		parser_fail_hint(
+			p, piece->at, "42P20",
+			parser_printf(p, "window functions are not allowed in %s", clause),
+			"Compute the value in a subquery.");
+}
+
+void
+scope_forbid_aggregates(Parser *p, Text text, const char *clause)
+{
+	const Piece *piece = scope_find_piece(p, p->scope, text, PIECE_AGGREGATE);
+
+	if (piece != NULL)
+		parser_fail_hint(
+			p, piece->at, "42803",
+			parser_printf(p, "aggregate functions are not allowed in %s",
+						  clause),
+			"Use HAVING for a condition on groups, or compute the value in a subquery.");
+	scope_forbid_windows(p, text, clause);
+}
+
+/* Of outer columns alone, it would be an aggregate of the outer query. */
+void
+scope_aggregate(Parser *p, uint32_t at, Text text)
+{
+	const bool has_own = scope_find_piece(p, p->scope, text, PIECE_COLUMN);
+
+	scope_forbid_aggregates(p, text, "the arguments of an aggregate");
+	for (const Piece *piece = NULL;
+		 (piece = text_next(p, text, piece)) != NULL;)
+		if (piece->kind == PIECE_COLUMN && piece->level < p->scope->level &&
+			!has_own)
+			parser_fail_hint(
+				p, at, "0A000",
+				"an aggregate of an outer query's columns is not supported",
+				"Compute the aggregate in the outer query.");
+	mark_grouped(p, p->scope, text);
+}
+
+void
+scope_group(Parser *p, const Scope *scope, Text text)
+{
+	for (const Span *span = scope->spans; span != NULL && !parser_has_failed(p);
+		 span = span->next)
+		if (text_equal(p, span->text, text))
+			mark_grouped(p, scope, span->text);
+}
+
+void
+scope_check_grouped(Parser *p, const Scope *scope, Text text)
+{
+	for (const Piece *piece = NULL;
+		 (piece = text_next(p, text, piece)) != NULL;)
+		if (piece->kind == PIECE_COLUMN && piece->level == scope->level &&
+			!piece->is_grouped)
+			parser_fail_hint(
+				p, piece->at, "42803",
+				parser_printf(
+					p,
+					"column \"%s\" must appear in the GROUP BY clause or be used in an aggregate function",
+					piece->name),
+				"Add it to GROUP BY, or choose one of its values with min() or max().");
+}
+
+static void
+mark_grouped(Parser *p, const Scope *scope, Text text)
+{
+	for (Piece *piece = NULL; (piece = text_next(p, text, piece)) != NULL;)
+		piece->is_grouped |= piece->level == scope->level;
 }

@@ -42,17 +42,19 @@ sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
 {
 	const Bytes text = bytes_from_cstr(s->until);
 	int64_t until_ms;
-	double seconds;
+	WrittenInterval interval;
+	double seconds = 0;
 
 	*until_s = 0;
 	if (s->until == NULL || bytes_equal_nocase(text, "infinity"))
 		return true;
+	/* an interval needs a unit, or '17:00' would mean 17 hours */
+	if (timetext_read_interval(text, &interval) &&
+		isalpha(text.data[text.len - 1]))
+		seconds = interval.seconds;
 	if (timetext_read(text, now_s * 1000, &until_ms))
 		*until_s = until_ms / 1000;
-	/* an interval needs a unit, or '17:00' would mean 17 hours */
-	else if (timetext_read_interval(text, &seconds) &&
-			 isalpha(text.data[text.len - 1]) && seconds > 0 &&
-			 seconds < (double) CLOCK_MAX_S)
+	else if (seconds > 0 && seconds < (double) CLOCK_MAX_S)
 		*until_s = now_s + (int64_t) seconds;
 	if (*until_s > 0 && *until_s <= (int64_t) CLOCK_MAX_S)
 		return true;
@@ -68,17 +70,6 @@ sql_is_plain_name(const char *name)
 	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz_0123456789")] ==
 			   '\0' &&
 		   name[0] > '9' && !scan_is_admin_word(name);
-}
-
-int
-sql_name_position(Bytes text, const char *name, bool *is_quoted)
-{
-	size_t at;
-
-	if (!scan_find_name(text, name, &at))
-		return 0;
-	*is_quoted = text.data[at] == '"';
-	return parser_position(text, at);
 }
 
 /*

@@ -225,6 +225,10 @@ sqlhint_syntax_error(Parser *p)
 	else if (form != NULL)
 		snprintf(p->error->hint, sizeof(p->error->hint), "The syntax is: %s.",
 				 form->hint);
+	else if (p->in_query)
+		(void) console_hint(
+			p->error,
+			"The manual's chapter on the console lists the SQL that it supports.");
 	else if (p->token_at == first)
 		snprintf(
 			p->error->hint, sizeof(p->error->hint),

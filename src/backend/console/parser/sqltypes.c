@@ -1,197 +1,211 @@
 /*
  * sqltypes.c
- *    Types and functions that a query may name.
+ *    The types that a query can use, and which of them convert to which.
  */
 #include "server.h"
 
 /* this layer and below */
-#include "console/sqlfunctions.h"
 #include "console/sqltypes.h"
 
-typedef struct TypeName
+typedef struct TypeInfo
+{
+	PgType type;
+	SqlKind kind;
+	const char *name;
+	const char *title;
+	uint32_t array; /* its oid; 0: there are no such arrays */
+} TypeInfo;
+
+typedef struct TypeAlias
 {
 	const char *name;
 	PgType type;
-} TypeName;
+	bool is_pretended;
+} TypeAlias;
 
-typedef struct ObjectType
-{
-	PgType type;
-	const char *in; /* with its parenthesis */
-	const char *out;
-} ObjectType;
-
-/*
- * The first name of a type is the one that its column gets.  Types without a
- * line of their own in PgType are shown as the nearest one.
- */
-static const TypeName type_names[] = {
-	{"bool", PG_BOOL},
-	{"boolean", PG_BOOL},
-	{"bytea", PG_BYTEA},
-	{"char", PG_CHAR},
-	{"name", PG_NAME},
-	{"sql_identifier", PG_NAME},
-	{"int8", PG_INT8},
-	{"bigint", PG_INT8},
-	{"int2", PG_INT2},
-	{"smallint", PG_INT2},
-	{"int4", PG_INT4},
-	{"integer", PG_INT4},
-	{"int", PG_INT4},
-	{"cardinal_number", PG_INT4},
-	{"text", PG_TEXT},
-	{"unknown", PG_TEXT},
-	{"pg_node_tree", PG_TEXT},
-	{"uuid", PG_TEXT},
-	{"inet", PG_TEXT},
-	{"oid", PG_OID},
-	{"xid", PG_OID},
-	{"json", PG_JSON},
-	{"jsonb", PG_JSON},
-	{"float8", PG_FLOAT8},
-	{"float4", PG_FLOAT8},
-	{"real", PG_FLOAT8},
-	{"double precision", PG_FLOAT8},
-	{"text[]", PG_TEXT_ARRAY},
-	{"int2vector", PG_TEXT_ARRAY},
-	{"oidvector", PG_TEXT_ARRAY},
-	{"varchar", PG_VARCHAR},
-	{"character varying", PG_VARCHAR},
-	{"bpchar", PG_VARCHAR},
-	{"character", PG_VARCHAR},
-	{"character_data", PG_VARCHAR},
-	{"yes_or_no", PG_VARCHAR},
-	{"timestamptz", PG_TIMESTAMPTZ},
-	{"timestamp", PG_TIMESTAMPTZ},
-	{"date", PG_TIMESTAMPTZ},
-	{"time_stamp", PG_TIMESTAMPTZ},
-	{"interval", PG_INTERVAL},
-	{"numeric", PG_NUMERIC},
-	{"decimal", PG_NUMERIC},
-	{"regclass", PG_REGCLASS},
-	{"regtype", PG_REGTYPE},
-	{"regproc", PG_REGPROC},
-	{"regprocedure", PG_REGPROC},
-	{"regnamespace", PG_REGNAMESPACE},
-	{"regrole", PG_REGROLE},
+/* Numbers and times convert implicitly to those that follow them. */
+static const TypeInfo types[] = {
+	{PG_UNKNOWN, SQL_KIND_UNKNOWN, "unknown", "unknown", 0},
+	{PG_TEXT, SQL_KIND_TEXT, "text", "text", PG_TEXT_ARRAY},
+	{PG_VARCHAR, SQL_KIND_TEXT, "varchar", "character varying", PG_TEXT_ARRAY},
+	{PG_NAME, SQL_KIND_TEXT, "name", "name", PG_TEXT_ARRAY},
+	{PG_CHAR, SQL_KIND_TEXT, "char", "\"char\"", PG_TEXT_ARRAY},
+	{PG_BYTEA, SQL_KIND_BYTEA, "bytea", "bytea", 1001},
+	{PG_BOOL, SQL_KIND_BOOL, "bool", "boolean", 1000},
+	{PG_INT2, SQL_KIND_INTEGER, "int2", "smallint", PG_INT2_ARRAY},
+	{PG_INT4, SQL_KIND_INTEGER, "int4", "integer", 1007},
+	{PG_INT8, SQL_KIND_INTEGER, "int8", "bigint", 1016},
+	{PG_NUMERIC, SQL_KIND_REAL, "numeric", "numeric", 0},
+	{PG_FLOAT8, SQL_KIND_REAL, "float8", "double precision", 0},
+	{PG_DATE, SQL_KIND_TIME, "date", "date", 1182},
+	{PG_TIMESTAMP, SQL_KIND_TIME, "timestamp", "timestamp without time zone",
+	 1115},
+	{PG_TIMESTAMPTZ, SQL_KIND_TIME, "timestamptz", "timestamp with time zone",
+	 1185},
+	{PG_INTERVAL, SQL_KIND_INTERVAL, "interval", "interval", 0},
+	{PG_OID, SQL_KIND_OBJECT, "oid", "oid", PG_OID_ARRAY},
+	{PG_REGCLASS, SQL_KIND_OBJECT, "regclass", "regclass", 2210},
+	{PG_REGTYPE, SQL_KIND_OBJECT, "regtype", "regtype", 2211},
+	{PG_REGPROC, SQL_KIND_OBJECT, "regproc", "regproc", 1008},
+	{PG_REGNAMESPACE, SQL_KIND_OBJECT, "regnamespace", "regnamespace", 4090},
+	{PG_REGROLE, SQL_KIND_OBJECT, "regrole", "regrole", 4097},
 };
 
-static const ObjectType object_types[] = {
-	{PG_REGCLASS, "pg_regclass_in(", "pg_regclass_out("},
-	{PG_REGTYPE, "pg_regtype_in(", "pg_regtype_out("},
-	{PG_REGPROC, "pg_regproc_in(", "pg_regproc_out("},
-	{PG_REGNAMESPACE, "pg_regnamespace_in(", "pg_regnamespace_out("},
-	{PG_REGROLE, "pg_regrole_in(", "pg_regrole_out("},
+/* These come before the names in types[]. */
+static const TypeAlias aliases[] = {
+	{"int", PG_INT4, false},
+	{"decimal", PG_NUMERIC, false},
+	{"float", PG_FLOAT8, false},
+	{"name", PG_NAME, true},
+	{"char", PG_CHAR, true},
+	{"xid", PG_OID, true},
+	{"regprocedure", PG_REGPROC, true},
+	{"pg_node_tree", PG_TEXT, true},
+	{"int2vector", PG_INT2_ARRAY, true},
+	{"oidvector", PG_OID_ARRAY, true},
+	{"sql_identifier", PG_NAME, true},
+	{"cardinal_number", PG_INT4, true},
+	{"character_data", PG_VARCHAR, true},
+	{"yes_or_no", PG_VARCHAR, true},
+	{"time_stamp", PG_TIMESTAMPTZ, true},
 };
 
-static const SqlFunction functions[] = {
-#define SQL_FUNCTION(name, nargs, type) {#name, #name, nargs, type},
-#define SQL_BUILTIN(name, nargs, type, sqlite_name) \
-	{#name, sqlite_name, nargs, type},
-#include "console/sqlfunctionlist.h"
-};
-
-SqlColumn (*sql_column_hook)(const char *name);
-
-static const ObjectType *object_type(PgType type);
-
-/* Find a function by its name and number of arguments, or return NULL. */
-const SqlFunction *
-sql_function(const char *name, uint32_t nargs)
-{
-	for (size_t i = 0; i < lengthof(functions); i++)
-	{
-		const SqlFunction *f = &functions[i];
-
-		if (strcmp(f->name, name) == 0 &&
-			(f->nargs < 0 ? nargs > 0 : nargs == (uint32_t) f->nargs))
-			return f;
-	}
-	return NULL;
-}
-
-bool
-sql_has_function(const char *name)
-{
-	for (size_t i = 0; i < lengthof(functions); i++)
-		if (strcmp(functions[i].name, name) == 0)
-			return true;
-	return false;
-}
+static const TypeInfo *find(PgType type);
+static bool is_number(SqlKind kind);
 
 PgType
-sqltype_by_name(const char *name)
+sqltype_by_name(const char *name, bool *is_pretended)
 {
-	for (size_t i = 0; i < lengthof(type_names); i++)
-		if (strcmp(type_names[i].name, name) == 0)
-			return type_names[i].type;
+	*is_pretended = false;
+	for (size_t i = 0; i < lengthof(aliases); i++)
+		if (strcmp(aliases[i].name, name) == 0)
+		{
+			*is_pretended = aliases[i].is_pretended;
+			return aliases[i].type;
+		}
+	for (size_t i = 0; i < lengthof(types); i++)
+		if (strcmp(types[i].name, name) == 0 ||
+			strcmp(types[i].title, name) == 0)
+			return types[i].type;
 	return PG_UNKNOWN;
 }
 
 const char *
 sqltype_name(PgType type)
 {
-	for (size_t i = 0; i < lengthof(type_names); i++)
-		if (type_names[i].type == type)
-			return type_names[i].name;
-	return "text";
+	return sqltype_kind(type) == SQL_KIND_ARRAY ? "text[]" : find(type)->name;
 }
 
-/* The group of types that are converted and compared alike. */
+const char *
+sqltype_title(PgType type)
+{
+	if (type == PG_TEXT_ARRAY)
+		return "text[]";
+	return sqltype_kind(type) == SQL_KIND_ARRAY ? "array" : find(type)->title;
+}
+
 SqlKind
 sqltype_kind(PgType type)
 {
-	switch (type)
-	{
-		case PG_BOOL:
-			return SQL_KIND_BOOL;
-		case PG_INT2:
-		case PG_INT4:
-		case PG_INT8:
-		case PG_OID:
-			return SQL_KIND_INTEGER;
-		case PG_FLOAT8:
-		case PG_NUMERIC:
-			return SQL_KIND_REAL;
-		case PG_TIMESTAMPTZ:
-			return SQL_KIND_TIME;
-		case PG_INTERVAL:
-			return SQL_KIND_INTERVAL;
-		default:
-			return object_type(type) == NULL ? SQL_KIND_TEXT : SQL_KIND_OBJECT;
-	}
+	const SqlKind kind = find(type)->kind;
+
+	return kind == SQL_KIND_UNKNOWN && sqltype_element(type) != PG_UNKNOWN ?
+			   SQL_KIND_ARRAY :
+			   kind;
 }
 
 PgType
-sqltype_wider(PgType a, PgType b)
+sqltype_array(PgType element)
 {
-	static const PgType order[] = {PG_INTERVAL, PG_FLOAT8, PG_NUMERIC, PG_INT8,
-								   PG_OID,		PG_INT4,   PG_INT2};
+	return (PgType) find(element)->array;
+}
 
-	for (size_t i = 0; i < lengthof(order); i++)
-		if (a == order[i] || b == order[i])
-			return order[i];
+PgType
+sqltype_element(PgType array)
+{
+	for (size_t i = 0; i < lengthof(types); i++)
+		if (types[i].array == (uint32_t) array)
+			return types[i].type;
 	return PG_UNKNOWN;
 }
 
-const char *
-sqltype_in_function(PgType type)
+bool
+sqltype_is_implicit(PgType from, PgType to)
 {
-	return object_type(type)->in;
+	const SqlKind a = sqltype_kind(from);
+	const SqlKind b = sqltype_kind(to);
+
+	if (from == to || from == PG_UNKNOWN)
+		return true;
+	if (b == SQL_KIND_OBJECT)
+		return a == b || a == SQL_KIND_INTEGER;
+	if ((is_number(a) && is_number(b)) || (a == SQL_KIND_TIME && a == b))
+		return find(from) < find(to);
+	return a == SQL_KIND_TEXT && a == b;
 }
 
-const char *
-sqltype_out_function(PgType type)
+bool
+sqltype_is_castable(PgType from, PgType to)
 {
-	return object_type(type)->out;
+	const SqlKind a = sqltype_kind(from);
+	const SqlKind b = sqltype_kind(to);
+
+	if (sqltype_is_implicit(from, to) || a == SQL_KIND_TEXT)
+		return true;
+	/* An interval is shown as seconds, which is not PostgreSQL's text. */
+	if (b == SQL_KIND_TEXT)
+		return a != SQL_KIND_INTERVAL;
+	/* Arrays are converted by way of the texts of their elements. */
+	if (a == SQL_KIND_ARRAY && b == SQL_KIND_ARRAY)
+		return sqltype_element(from) != PG_BOOL &&
+			   sqltype_element(to) != PG_BOOL &&
+			   sqltype_is_castable(sqltype_element(from), sqltype_element(to));
+	if (a == SQL_KIND_OBJECT)
+		return to == PG_INT4 || to == PG_INT8;
+	if (a == SQL_KIND_BOOL || b == SQL_KIND_BOOL)
+		return from == PG_INT4 || to == PG_INT4;
+	return a == b || (is_number(a) && is_number(b));
 }
 
-static const ObjectType *
-object_type(PgType type)
+PgType
+sqltype_common(PgType a, PgType b)
 {
-	for (size_t i = 0; i < lengthof(object_types); i++)
-		if (object_types[i].type == type)
-			return &object_types[i];
-	return NULL;
+	const bool to_a = sqltype_is_implicit(b, a);
+	const bool to_b = sqltype_is_implicit(a, b);
+
+	if (to_a && to_b && a != b)
+		return sqltype_kind(a) == SQL_KIND_TEXT ? PG_TEXT : PG_OID;
+	return to_a ? a : to_b ? b : PG_UNKNOWN;
+}
+
+PgType
+sqltype_shown(PgType type)
+{
+	switch (sqltype_kind(type))
+	{
+		case SQL_KIND_INTERVAL:
+			return PG_FLOAT8;
+		case SQL_KIND_OBJECT:
+			return type == PG_OID ? PG_OID : PG_TEXT;
+		case SQL_KIND_ARRAY:
+			return PG_TEXT_ARRAY;
+		default:
+			return type;
+	}
+}
+
+/* The line of PG_UNKNOWN stands for all types that have none. */
+static const TypeInfo *
+find(PgType type)
+{
+	for (size_t i = 0; i < lengthof(types); i++)
+		if (types[i].type == type)
+			return &types[i];
+	return &types[0];
+}
+
+static bool
+is_number(SqlKind kind)
+{
+	return kind == SQL_KIND_INTEGER || kind == SQL_KIND_REAL;
 }

@@ -8,7 +8,9 @@
  *
  *  bool         1 byte
  *  int2, int4, int8, oid, float8
- *  timestamptz  int8: microseconds since 2000-01-01 00:00 UTC
+ *  date         int4: days since 2000-01-01
+ *  timestamp    int8: microseconds since 2000-01-01 00:00; for timestamptz, in UTC
+ *  interval     int8: microseconds, int4: days, int4: months
  *  bytea, text and the like: the bytes
  *  text[]       dimensions (0 or 1), has nulls, type of the elements; for the dimension: number of elements, first
  *               index; for each element: length (-1: null) and bytes
@@ -22,6 +24,7 @@
 #include <time.h>
 
 /* this layer and below */
+#include "common/timetext.h"
 #include "pgtypes.h"
 
 #define USEC_PER_SEC INT64_C(1000000)
@@ -42,7 +45,7 @@ typedef struct TypeForm
 {
 	PgType type;
 	int size;
-	bool (*to_binary)(Bytes text, Buf *out);
+	bool (*to_binary)(Bytes text, Buf *out); /* NULL: only for parameters */
 	bool (*to_text)(Bytes binary, Buf *out);
 } TypeForm;
 
@@ -56,8 +59,11 @@ static bool int_to_text(Bytes binary, Buf *out);
 static bool oid_to_text(Bytes binary, Buf *out);
 static bool float8_to_binary(Bytes text, Buf *out);
 static bool float8_to_text(Bytes binary, Buf *out);
+static bool date_to_binary(Bytes text, Buf *out);
+static bool date_to_text(Bytes binary, Buf *out);
 static bool timestamp_to_binary(Bytes text, Buf *out);
 static bool timestamp_to_text(Bytes binary, Buf *out);
+static bool interval_to_text(Bytes binary, Buf *out);
 static bool bytea_to_binary(Bytes text, Buf *out);
 static bool bytea_to_text(Bytes binary, Buf *out);
 static bool same(Bytes value, Buf *out);
@@ -77,11 +83,13 @@ static const TypeForm forms[] = {
 	{PG_INT4, 4, int4_to_binary, int_to_text},
 	{PG_TEXT, -1, same, same},
 	{PG_OID, 4, oid_to_binary, oid_to_text},
-	{PG_JSON, -1, same, same},
 	{PG_FLOAT8, 8, float8_to_binary, float8_to_text},
 	{PG_TEXT_ARRAY, -1, array_to_binary, array_to_text},
 	{PG_VARCHAR, -1, same, same},
+	{PG_DATE, 4, date_to_binary, date_to_text},
+	{PG_TIMESTAMP, 8, timestamp_to_binary, timestamp_to_text},
 	{PG_TIMESTAMPTZ, 8, timestamp_to_binary, timestamp_to_text},
+	{PG_INTERVAL, 16, NULL, interval_to_text},
 	{PG_NUMERIC, -1, numeric_to_binary, numeric_to_text},
 	{PG_REGCLASS, 4, oid_to_binary, oid_to_text},
 };
@@ -89,7 +97,6 @@ static const TypeForm forms[] = {
 static const TypeForm *find_form(PgType type);
 static bool number_text(Bytes text, char *copy);
 static bool parse_int(Bytes text, int64_t min, int64_t max, int64_t *value);
-static bool parse_time(const char *text, int64_t *usec);
 static bool next_element(Cursor *text, Buf *element, bool *is_null);
 static bool is_zero(const char *group);
 static bool are_groups(Cursor cur);
@@ -108,7 +115,8 @@ pgtypes_to_binary(PgType type, Bytes text, Buf *out)
 {
 	const TypeForm *form = find_form(type);
 
-	return form != NULL && form->to_binary(text, out);
+	return form != NULL && form->to_binary != NULL &&
+		   form->to_binary(text, out);
 }
 
 bool
@@ -311,48 +319,43 @@ parse_int(Bytes text, int64_t min, int64_t max, int64_t *value)
 /* ---- times ---- */
 
 static bool
-timestamp_to_binary(Bytes text, Buf *out)
+date_to_binary(Bytes text, Buf *out)
 {
-	char copy[NUMBER_MAX_CHARS + 1];
-	int64_t usec;
+	WrittenTime time;
 
-	if (!number_text(text, copy) || !parse_time(copy, &usec))
+	if (!timetext_read_parts(text, 0, &time))
 		return false;
-	buf_put_u64be(out, (uint64_t) usec);
+	buf_put_u32be(out, (uint32_t) ((time.day_us - EPOCH_SEC * USEC_PER_SEC) /
+								   TIMETEXT_DAY_US));
 	return true;
 }
 
-/* "2026-12-23 08:00:00.123+00", with any zone in hours and minutes */
+/* Only the years 1 to 9999 are accepted. */
 static bool
-parse_time(const char *text, int64_t *usec)
+date_to_text(Bytes binary, Buf *out)
 {
-	struct tm tm = {0};
-	int zone_hour;
-	int zone_minute = 0;
-	int64_t fraction = 0;
-	int64_t zone;
-	int n = 0;
+	Cursor cur = cursor_make(binary);
+	char text[TIMETEXT_BYTES];
+	uint32_t days;
+	int64_t ms;
 
-	if (sscanf(text, "%6d-%2d-%2d %2d:%2d:%2d%n", &tm.tm_year, &tm.tm_mon,
-			   &tm.tm_mday, &tm.tm_hour, &tm.tm_min, &tm.tm_sec, &n) != 6 ||
-		n == 0 || tm.tm_year < 1 || tm.tm_year > 9999 || tm.tm_mon < 1 ||
-		tm.tm_mon > 12)
+	if (binary.len != 4 || !cursor_get_u32be(&cur, &days))
 		return false;
-	tm.tm_year -= 1900;
-	tm.tm_mon--;
-	text += n;
-	if (*text == '.')
-	{
-		int64_t unit = USEC_PER_SEC / 10;
+	ms = (int32_t) days * (TIMETEXT_DAY_US / 1000) + EPOCH_SEC * 1000;
+	timetext_write(ms, text);
+	buf_append(out, text, strcspn(text, " "));
+	return ms >= TIMETEXT_FIRST_US / 1000 && ms <= TIMETEXT_LAST_US / 1000;
+}
 
-		for (text++; *text >= '0' && *text <= '9'; text++, unit /= 10)
-			fraction += (*text - '0') * unit;
-	}
-	if ((*text != '+' && *text != '-') ||
-		sscanf(text + 1, "%2d:%2d", &zone_hour, &zone_minute) < 1)
+static bool
+timestamp_to_binary(Bytes text, Buf *out)
+{
+	WrittenTime time;
+
+	if (!timetext_read_parts(text, 0, &time))
 		return false;
-	zone = (zone_hour * 60 + zone_minute) * 60 * (*text == '-' ? -1 : 1);
-	*usec = (timegm(&tm) - EPOCH_SEC - zone) * USEC_PER_SEC + fraction;
+	buf_put_u64be(out, (uint64_t) (time.day_us + time.clock_us - time.zone_us -
+								   EPOCH_SEC * USEC_PER_SEC));
 	return true;
 }
 
@@ -389,6 +392,26 @@ timestamp_to_text(Bytes binary, Buf *out)
 			out->len--;
 	}
 	buf_append(out, "+00", 3);
+	return true;
+}
+
+static bool
+interval_to_text(Bytes binary, Buf *out)
+{
+	Cursor cur = cursor_make(binary);
+	uint64_t usec;
+	uint32_t days;
+	uint32_t months;
+	bool is_negative;
+
+	if (binary.len != 16 || !cursor_get_u64be(&cur, &usec) ||
+		!cursor_get_u32be(&cur, &days) || !cursor_get_u32be(&cur, &months))
+		return false;
+	is_negative = (int64_t) usec < 0;
+	usec = is_negative ? -usec : usec;
+	buf_printf(out, "%d mons %d days %s%" PRIu64 ".%06" PRIu64 " secs",
+			   (int32_t) months, (int32_t) days, is_negative ? "-" : "",
+			   usec / USEC_PER_SEC, usec % USEC_PER_SEC);
 	return true;
 }
 

@@ -4,12 +4,16 @@
  */
 #include "server.h"
 
+/* system */
+#include <ctype.h>
+
 /* this layer and below */
-#include "arraytext.h"
+#include "console/arraytext.h"
 
 static bool needs_quotes(Bytes element);
 static Bytes read_quoted(ArrayReader *reader);
 static Bytes read_plain(ArrayReader *reader);
+static bool take(ArrayReader *reader, char c);
 
 /*
  * Append an element; a null pointer stands for NULL.  The buffer must hold
@@ -38,11 +42,10 @@ arraytext_end(Buf *out)
 void
 arraytext_open(ArrayReader *reader, Bytes text)
 {
-	reader->text = cursor_make(text);
-	reader->is_vector = text.len == 0 || text.data[0] != '{';
+	*reader = (ArrayReader) {.text = cursor_make(text)};
 	buf_init(&reader->element, NULL);
-	if (!reader->is_vector)
-		reader->text.pos++;
+	reader->is_malformed = !take(reader, '{');
+	reader->is_over = take(reader, '}');
 }
 
 /*
@@ -55,21 +58,20 @@ arraytext_next(ArrayReader *reader, Bytes *element)
 	Cursor *text = &reader->text;
 
 	Assert(text->pos <= text->end);
-	while (reader->is_vector && text->pos < text->end && *text->pos == ' ')
-		text->pos++;
-	if (text->pos == text->end || (!reader->is_vector && *text->pos == '}'))
+	reader->is_malformed |= reader->is_over != (text->pos == text->end);
+	if (reader->is_over || reader->is_malformed)
 		return false;
-	if (!reader->is_vector && *text->pos == '"')
+	if (*text->pos == '"')
 		*element = read_quoted(reader);
 	else
 	{
 		*element = read_plain(reader);
+		reader->is_malformed = element->len == 0;
 		if (bytes_equal_nocase(*element, "NULL"))
 			*element = BYTES_EMPTY;
 	}
-	/* the comma, or another separator */
-	if (text->pos < text->end && *text->pos != '}')
-		text->pos++;
+	reader->is_over = take(reader, '}');
+	reader->is_malformed |= !reader->is_over && !take(reader, ',');
 	return true;
 }
 
@@ -77,6 +79,36 @@ void
 arraytext_close(ArrayReader *reader)
 {
 	buf_free(&reader->element);
+}
+
+int
+arraytext_compare(void *unused, int a_bytes, const void *a, int b_bytes,
+				  const void *b)
+{
+	ArrayReader left;
+	ArrayReader right;
+	int order = 0;
+
+	arraytext_open(&left, bytes_make(a, (size_t) a_bytes));
+	arraytext_open(&right, bytes_make(b, (size_t) b_bytes));
+	for (bool has_both = true; has_both && order == 0;)
+	{
+		Bytes x;
+		Bytes y;
+		const bool has_x = arraytext_next(&left, &x);
+		const bool has_y = arraytext_next(&right, &y);
+
+		has_both = has_x && has_y;
+		if (!has_both)
+			order = has_x - has_y;
+		else if (x.data == NULL || y.data == NULL)
+			order = (x.data == NULL) - (y.data == NULL);
+		else
+			order = bytes_compare(x, y);
+	}
+	arraytext_close(&left);
+	arraytext_close(&right);
+	return order;
 }
 
 /* Without quotes, it would be something else than this text. */
@@ -117,15 +149,33 @@ read_quoted(ArrayReader *reader)
 	return buf_bytes(&reader->element);
 }
 
+/* Read an element without quotes, and without the blanks behind it. */
 static Bytes
 read_plain(ArrayReader *reader)
 {
 	Cursor *text = &reader->text;
 	const uint8_t *begin = text->pos;
 
-	while (text->pos < text->end &&
-		   (reader->is_vector ? *text->pos != ' ' :
-								*text->pos != ',' && *text->pos != '}'))
+	while (text->pos < text->end && memchr(",{}\"\\", *text->pos, 5) == NULL)
 		text->pos++;
+	while (text->pos > begin && isspace(text->pos[-1]))
+		text->pos--;
 	return bytes_make(begin, (size_t) (text->pos - begin));
+}
+
+/* Pass the character, if it is next, and the blanks on both of its sides. */
+static bool
+take(ArrayReader *reader, char c)
+{
+	Cursor *text = &reader->text;
+	bool is_taken = false;
+
+	for (; text->pos < text->end; text->pos++)
+	{
+		if (*text->pos == (uint8_t) c && !is_taken)
+			is_taken = true;
+		else if (!isspace(*text->pos))
+			break;
+	}
+	return is_taken;
 }

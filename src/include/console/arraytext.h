@@ -2,8 +2,8 @@
  * arraytext.h
  *    PostgreSQL's arrays as text: {a,"b c",NULL}.
  */
-#ifndef CONSOLE_ENGINE_ARRAYTEXT_H
-#define CONSOLE_ENGINE_ARRAYTEXT_H
+#ifndef CONSOLE_ARRAYTEXT_H
+#define CONSOLE_ARRAYTEXT_H
 
 #include <stdbool.h>
 
@@ -18,14 +18,13 @@ extern void arraytext_add(Buf *out, const Bytes *element);
 extern void arraytext_end(Buf *out);
 
 /*
- * Reads an array of one dimension, and also the form of int2vector and
- * oidvector: 1 2 3. What is malformed is read in some way, and always to its
- * end.
+ * Reads an array of one dimension.  It stops where the text is malformed.
  */
 typedef struct ArrayReader
 {
 	Cursor text;
-	bool is_vector;
+	bool is_over;
+	bool is_malformed;
 	Buf element; /* where quoted elements are unescaped */
 } ArrayReader;
 
@@ -37,4 +36,12 @@ extern void arraytext_open(ArrayReader *reader, Bytes text);
 extern bool arraytext_next(ArrayReader *reader, Bytes *element);
 extern void arraytext_close(ArrayReader *reader);
 
-#endif /* CONSOLE_ENGINE_ARRAYTEXT_H */
+/*
+ * The collation for text[], for sqlite3_create_collation(): element by element,
+ * by their bytes, with NULL last.
+ */
+#define ARRAYTEXT_COLLATION "arrays"
+extern int arraytext_compare(void *unused, int a_bytes, const void *a,
+							 int b_bytes, const void *b);
+
+#endif /* CONSOLE_ARRAYTEXT_H */
