@@ -132,6 +132,7 @@ class Refused(Exception):
         self.code = fields[b'C']
         self.detail = fields.get(b'D', '')
         self.hint = fields.get(b'H', '')
+        self.position = int(fields.get(b'P', 0))
         super().__init__('%s: %s' % (self.code, fields[b'M']))
 
 
@@ -228,9 +229,17 @@ class Client:
         self.send_message(b'Q', statement.encode() + b'\0')
 
     def rows(self):
-        """The rows that the server sends, as lists of texts."""
+        """The rows that the server sends, as lists of texts.  Sets .columns to
+        the name and the oid of the type of each column."""
         found = []
         for kind, body in self.read_messages():
+            if kind == b'T':
+                self.columns = [
+                    (name.decode(), struct.unpack('!6xI8x', rest)[0])
+                    for name, rest in re.findall(
+                        b'([^\0]*)\0(.{18})', body[2:], re.S
+                    )
+                ]
             if kind != b'D':
                 continue
             at, row = 2, []
