@@ -36,9 +36,11 @@ extern void arraytext_open(ArrayReader *reader, Bytes text);
 extern bool arraytext_next(ArrayReader *reader, Bytes *element);
 extern void arraytext_close(ArrayReader *reader);
 
+/* Order two elements, given as Bytes, as qsort() wants.  NULL comes last. */
+extern int arraytext_compare_elements(const void *a, const void *b);
+
 /*
- * The collation for text[], for sqlite3_create_collation(): element by element,
- * by their bytes, with NULL last.
+ * The collation for text[], for sqlite3_create_collation().
  */
 #define ARRAYTEXT_COLLATION "arrays"
 extern int arraytext_compare(void *unused, int a_bytes, const void *a,

@@ -16,6 +16,7 @@
 #ifndef UTILS_MMGR_H
 #define UTILS_MMGR_H
 
+#include <stdarg.h>
 #include <stddef.h>
 
 #include "lib/bytes.h"
@@ -44,6 +45,8 @@ extern char *mcx_strndup(MemContext *mcx, const void *data, size_t len);
 extern Bytes mcx_bytes_dup(MemContext *mcx, Bytes b);
 extern char *mcx_printf(MemContext *mcx, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
+extern char *mcx_vprintf(MemContext *mcx, const char *fmt, va_list args)
+	__attribute__((format(printf, 2, 0)));
 
 /* call fn(arg) when the context is next reset or destroyed */
 extern void mcx_on_reset(MemContext *mcx, void (*fn)(void *arg), void *arg);

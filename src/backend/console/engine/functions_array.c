@@ -23,7 +23,6 @@
 static void add_value(Buf *out, sqlite3_value *value);
 static void add_elements(Buf *out, sqlite3_value *value);
 static int64_t count_elements(sqlite3_value *value);
-static int compare_texts(const void *a, const void *b);
 static int compare_integers(const void *a, const void *b);
 static bool give_joined(sqlite3_context *context, sqlite3_value **args);
 static void give_words(sqlite3_context *context, const char *const *words,
@@ -237,7 +236,7 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 		if (nelements > 0)
 			qsort(elements, nelements, sizeof(*elements),
 				  sqlite3_value_int(args[1]) != 0 ? compare_integers :
-													compare_texts);
+													arraytext_compare_elements);
 		buf_init(&out, NULL);
 		for (uint32_t i = 0; i < nelements; i++)
 		{
@@ -252,18 +251,6 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 	mcx_destroy(mcx);
 }
 
-/* NULL comes last. */
-static int
-compare_texts(const void *a, const void *b)
-{
-	const Bytes *x = a;
-	const Bytes *y = b;
-
-	if (x->data == NULL || y->data == NULL)
-		return (x->data == NULL) - (y->data == NULL);
-	return bytes_compare(*x, *y);
-}
-
 static int
 compare_integers(const void *a, const void *b)
 {
@@ -271,7 +258,7 @@ compare_integers(const void *a, const void *b)
 	const char *y = (const char *) ((const Bytes *) b)->data;
 
 	if (x == NULL || y == NULL)
-		return compare_texts(a, b);
+		return arraytext_compare_elements(a, b);
 	return (atoll(x) > atoll(y)) - (atoll(x) < atoll(y));
 }
 

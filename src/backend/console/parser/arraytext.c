@@ -82,6 +82,17 @@ arraytext_close(ArrayReader *reader)
 }
 
 int
+arraytext_compare_elements(const void *a, const void *b)
+{
+	const Bytes *x = a;
+	const Bytes *y = b;
+
+	if (x->data == NULL || y->data == NULL)
+		return (x->data == NULL) - (y->data == NULL);
+	return bytes_compare(*x, *y);
+}
+
+int
 arraytext_compare(void *unused, int a_bytes, const void *a, int b_bytes,
 				  const void *b)
 {
@@ -99,12 +110,7 @@ arraytext_compare(void *unused, int a_bytes, const void *a, int b_bytes,
 		const bool has_y = arraytext_next(&right, &y);
 
 		has_both = has_x && has_y;
-		if (!has_both)
-			order = has_x - has_y;
-		else if (x.data == NULL || y.data == NULL)
-			order = (x.data == NULL) - (y.data == NULL);
-		else
-			order = bytes_compare(x, y);
+		order = has_both ? arraytext_compare_elements(&x, &y) : has_x - has_y;
 	}
 	arraytext_close(&left);
 	arraytext_close(&right);

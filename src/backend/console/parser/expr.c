@@ -207,8 +207,7 @@ expr_parameter(Parser *p, uint32_t at, uint32_t number)
 		expr_literal(p, at, PG_UNKNOWN, NULL, parser_printf(p, "?%u", number));
 	PgType type;
 
-	if (number == 0 || number > SQL_MAX_PARAMETERS)
-		return e;
+	Assert(number > 0 && number <= SQL_MAX_PARAMETERS);
 	array_reserve(p->mcx, statement->parameters, p->parameter_cap, number);
 	for (uint32_t i = statement->nparameters; i < number; i++)
 		statement->parameters[statement->nparameters++] =

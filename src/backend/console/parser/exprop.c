@@ -74,7 +74,7 @@ expr_binary(Parser *p, Expr *a, uint32_t at, const char *name, Expr *b)
 		return arithmetic(p, a, at, name, b);
 	if (strcmp(name, "||") == 0)
 		return concatenate(p, a, at, b);
-	if (strstr(" = <> < <= > >= ", parser_printf(p, " %s ", name)) != NULL)
+	if (parser_is_listed(name, "= <> < <= > >="))
 		return compare(p, a, at, name, b);
 	for (const Operator *op = operators; op < operators + lengthof(operators);
 		 op++)

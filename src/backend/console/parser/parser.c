@@ -84,17 +84,26 @@ const char *
 parser_printf(Parser *p, const char *format, ...)
 {
 	va_list args;
-	size_t size;
-	char *text;
+	const char *text;
 
 	va_start(args, format);
-	size = (size_t) vsnprintf(NULL, 0, format, args) + 1;
+	text = mcx_vprintf(p->work_mcx, format, args);
 	va_end(args);
-	text = parser_alloc(p, size);
-	va_start(args, format);
-	vsnprintf(text, size, format, args);
-	va_end(args);
+	parser_spend(p, align_up(strlen(text) + 1, 16));
 	return text;
+}
+
+bool
+parser_is_listed(const char *word, const char *list)
+{
+	size_t len = strlen(word);
+
+	for (const char *at = strstr(list, word); at != NULL && len > 0;
+		 at = strstr(at + 1, word))
+		if ((at == list || at[-1] == ' ') &&
+			(at[len] == ' ' || at[len] == '\0'))
+			return true;
+	return false;
 }
 
 Text

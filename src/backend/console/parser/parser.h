@@ -124,6 +124,9 @@ extern bool parser_has_failed(const Parser *p);
 extern const char *parser_printf(Parser *p, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
+/* list: words with a blank between them */
+extern bool parser_is_listed(const char *word, const char *list);
+
 /* ---- texts ---- */
 
 /* These two copy nothing: what they get must live as long as the parser. */

@@ -20,19 +20,6 @@
 static bool begin_with(const NameList *words, const char *expected);
 static Bytes read_only_of(const NameList *modes);
 
-bool
-statement_is_listed(const char *word, const char *list)
-{
-	size_t len = strlen(word);
-
-	for (const char *at = strstr(list, word); at != NULL && len > 0;
-		 at = strstr(at + 1, word))
-		if ((at == list || at[-1] == ' ') &&
-			(at[len] == ' ' || at[len] == '\0'))
-			return true;
-	return false;
-}
-
 void
 statement_check_words(Parser *p, uint32_t at, const NameList *words,
 					  const char *allowed)
@@ -45,7 +32,7 @@ void
 statement_check_word(Parser *p, uint32_t at, const char *word,
 					 const char *allowed)
 {
-	if (!statement_is_listed(word, allowed))
+	if (!parser_is_listed(word, allowed))
 		parser_fail(p, at, "0A000", "option \"%s\" is not supported", word);
 }
 
@@ -71,7 +58,7 @@ statement_set(Parser *p, const NameList *words, Bytes value)
 		name = "client_encoding";
 	else if (words->n > 2 ||
 			 (words->n == 2 &&
-			  !statement_is_listed(words->items[0], "session local")))
+			  !parser_is_listed(words->items[0], "session local")))
 		sqlhint_syntax_error(p);
 	statement_is(p, STATEMENT_SET, "SET");
 	statement_name(p, name);
@@ -104,7 +91,7 @@ statement_set_words(Parser *p, uint32_t at, const NameList *words)
 	else if (words->n == 3 && begin_with(words, "time zone"))
 	{
 		statement_name(p, "timezone");
-		if (!statement_is_listed(words->items[2], "local default"))
+		if (!parser_is_listed(words->items[2], "local default"))
 			statement_value(p, bytes_from_cstr(words->items[2]));
 	}
 	else
@@ -157,7 +144,7 @@ read_only_of(const NameList *modes)
 
 	for (uint32_t i = 0; modes != NULL && i < modes->n; i++)
 	{
-		if (statement_is_listed(modes->items[i], "only write"))
+		if (parser_is_listed(modes->items[i], "only write"))
 			value = bytes_from_cstr(modes->items[i][0] == 'o' ? "on" : "off");
 	}
 	return value;
@@ -168,7 +155,7 @@ void
 statement_fetch(Parser *p, uint32_t at, const char *direction,
 				const char *count, const char *cursor)
 {
-	if (!statement_is_listed(direction, "next forward"))
+	if (!parser_is_listed(direction, "next forward"))
 		parser_fail(p, at, "55000", "cursor can only scan forward");
 	statement_is(p, STATEMENT_FETCH, "FETCH");
 	statement_name(p, cursor);

@@ -43,19 +43,17 @@ sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
 	const Bytes text = bytes_from_cstr(s->until);
 	int64_t until_ms;
 	WrittenInterval interval;
-	double seconds = 0;
 
 	*until_s = 0;
 	if (s->until == NULL || bytes_equal_nocase(text, "infinity"))
 		return true;
-	/* an interval needs a unit, or '17:00' would mean 17 hours */
-	if (timetext_read_interval(text, &interval) &&
-		isalpha(text.data[text.len - 1]))
-		seconds = interval.seconds;
 	if (timetext_read(text, now_s * 1000, &until_ms))
 		*until_s = until_ms / 1000;
-	else if (seconds > 0 && seconds < (double) CLOCK_MAX_S)
-		*until_s = now_s + (int64_t) seconds;
+	/* an interval needs a unit, or '17:00' would mean 17 hours */
+	else if (timetext_read_interval(text, &interval) &&
+			 isalpha(text.data[text.len - 1]) && interval.seconds > 0 &&
+			 interval.seconds < (double) CLOCK_MAX_S)
+		*until_s = now_s + (int64_t) interval.seconds;
 	if (*until_s > 0 && *until_s <= (int64_t) CLOCK_MAX_S)
 		return true;
 	(void) console_fail(error, "22007", "invalid time after UNTIL");

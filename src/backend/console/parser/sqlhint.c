@@ -152,7 +152,7 @@ sqlhint_refuse_foreign(Parser *p)
 		return;
 	has_object = hint->second != NULL ||
 				 (*words[1].text != '\0' &&
-				  statement_is_listed(words[0].text, "create alter drop"));
+				  parser_is_listed(words[0].text, "create alter drop"));
 	snprintf(message, sizeof(message), "%s%s%s", words[0].text,
 			 has_object ? " " : "", has_object ? words[1].text : "");
 	for (char *c = message; *c != '\0'; c++)

@@ -189,11 +189,11 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 	{
 		const char *name = names->items[i];
 
-		if (statement_is_listed(name, "read select readwrite"))
+		if (parser_is_listed(name, "read select readwrite"))
 			access |= ACCESS_READ;
-		if (statement_is_listed(name, "write insert update delete readwrite"))
+		if (parser_is_listed(name, "write insert update delete readwrite"))
 			access |= ACCESS_WRITE;
-		if (!statement_is_listed(
+		if (!parser_is_listed(
 				name, "read select readwrite write insert update delete"))
 			parser_fail_hint(
 				p, at, "42601", "unrecognized privilege",

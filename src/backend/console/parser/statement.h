@@ -66,8 +66,6 @@ extern void statement_keys_from(Parser *p, Bytes begin);
 
 /* ---- the session: sessionwords.c ---- */
 
-/* list: words with a blank between them */
-extern bool statement_is_listed(const char *word, const char *list);
 /* Refuse words that are not in the list. */
 extern void statement_check_words(Parser *p, uint32_t at, const NameList *words,
 								  const char *allowed);

@@ -21,10 +21,11 @@
 
 /* system */
 #include <math.h>
-#include <time.h>
 
 /* this layer and below */
 #include "common/timetext.h"
+#include "console/arraytext.h"
+#include "console/sqlvalue.h"
 #include "pgtypes.h"
 
 #define USEC_PER_SEC INT64_C(1000000)
@@ -97,7 +98,7 @@ static const TypeForm forms[] = {
 static const TypeForm *find_form(PgType type);
 static bool number_text(Bytes text, char *copy);
 static bool parse_int(Bytes text, int64_t min, int64_t max, int64_t *value);
-static bool next_element(Cursor *text, Buf *element, bool *is_null);
+static bool put_time(PgType type, int64_t count, int64_t unit_usec, Buf *out);
 static bool is_zero(const char *group);
 static bool are_groups(Cursor cur);
 static int next_group(Cursor *cur);
@@ -266,7 +267,7 @@ static bool
 float8_to_text(Bytes binary, Buf *out)
 {
 	Cursor cur = cursor_make(binary);
-	char text[NUMBER_MAX_CHARS];
+	char text[SQLVALUE_BYTES];
 	uint64_t bits;
 	double value;
 
@@ -278,12 +279,7 @@ float8_to_text(Bytes binary, Buf *out)
 	else if (isinf(value))
 		strcpy(text, value < 0 ? "-Infinity" : "Infinity");
 	else
-		for (int digits = 15; digits <= 17; digits++)
-		{
-			snprintf(text, sizeof(text), "%.*g", digits, value);
-			if (strtod(text, NULL) == value)
-				break;
-		}
+		sqlvalue_write(&(SqlValue) {PG_FLOAT8, .real = value}, text);
 	buf_append(out, text, strlen(text));
 	return true;
 }
@@ -330,21 +326,14 @@ date_to_binary(Bytes text, Buf *out)
 	return true;
 }
 
-/* Only the years 1 to 9999 are accepted. */
 static bool
 date_to_text(Bytes binary, Buf *out)
 {
 	Cursor cur = cursor_make(binary);
-	char text[TIMETEXT_BYTES];
 	uint32_t days;
-	int64_t ms;
 
-	if (binary.len != 4 || !cursor_get_u32be(&cur, &days))
-		return false;
-	ms = (int32_t) days * (TIMETEXT_DAY_US / 1000) + EPOCH_SEC * 1000;
-	timetext_write(ms, text);
-	buf_append(out, text, strcspn(text, " "));
-	return ms >= TIMETEXT_FIRST_US / 1000 && ms <= TIMETEXT_LAST_US / 1000;
+	return binary.len == 4 && cursor_get_u32be(&cur, &days) &&
+		   put_time(PG_DATE, (int32_t) days, TIMETEXT_DAY_US, out);
 }
 
 static bool
@@ -359,39 +348,32 @@ timestamp_to_binary(Bytes text, Buf *out)
 	return true;
 }
 
-/*
- * The binary form counts microseconds.  Only the years 1 to 9999 are accepted.
- */
 static bool
 timestamp_to_text(Bytes binary, Buf *out)
 {
 	Cursor cur = cursor_make(binary);
-	uint64_t bits;
-	int64_t usec;
-	time_t seconds;
-	struct tm tm;
+	uint64_t usec;
 
-	if (binary.len != 8 || !cursor_get_u64be(&cur, &bits))
+	return binary.len == 8 && cursor_get_u64be(&cur, &usec) &&
+		   put_time(PG_TIMESTAMPTZ, (int64_t) usec, 1, out);
+}
+
+/*
+ * Append the time that is count units after 2000-01-01.  Only the years 1 to
+ * 9999 are accepted.
+ */
+static bool
+put_time(PgType type, int64_t count, int64_t unit_usec, Buf *out)
+{
+	const int64_t epoch_usec = EPOCH_SEC * USEC_PER_SEC;
+	char text[SQLVALUE_BYTES];
+
+	if (count < (TIMETEXT_FIRST_US - epoch_usec) / unit_usec ||
+		count > (TIMETEXT_LAST_US - epoch_usec) / unit_usec)
 		return false;
-	seconds = (int64_t) bits / USEC_PER_SEC + EPOCH_SEC;
-	usec = (int64_t) bits % USEC_PER_SEC;
-	if (usec < 0)
-	{
-		usec += USEC_PER_SEC;
-		seconds--;
-	}
-	if (gmtime_r(&seconds, &tm) == NULL || tm.tm_year + 1900 < 1 ||
-		tm.tm_year + 1900 > 9999)
-		return false;
-	buf_printf(out, "%04d-%02d-%02d %02d:%02d:%02d", tm.tm_year + 1900,
-			   tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec);
-	if (usec != 0)
-	{
-		buf_printf(out, ".%06d", (int) usec);
-		while (out->data[out->len - 1] == '0')
-			out->len--;
-	}
-	buf_append(out, "+00", 3);
+	sqlvalue_write(&(SqlValue) {type, .number = epoch_usec + count * unit_usec},
+				   text);
+	buf_append(out, text, strlen(text));
 	return true;
 }
 
@@ -441,71 +423,33 @@ bytea_to_text(Bytes binary, Buf *out)
 static bool
 array_to_binary(Bytes text, Buf *out)
 {
-	Cursor cur = cursor_make(text);
-	uint8_t c;
+	ArrayReader reader;
+	Bytes element;
 	size_t head = out->len;
 	uint32_t n = 0;
 	bool has_nulls = false;
-	bool is_valid = cursor_get_u8(&cur, &c) && c == '{';
-	Buf element;
 
-	if (is_valid && bytes_equal_cstr(text, "{}"))
-	{
-		buf_put_u32be(out, 0);
-		buf_put_u32be(out, 0);
-		buf_put_u32be(out, PG_TEXT);
-		return true;
-	}
 	/* the head is written when the elements are counted */
 	(void) buf_reserve(out, 20);
 	out->len += 20;
-	buf_init(&element, NULL);
-	for (c = ','; is_valid && c == ','; n++)
+	arraytext_open(&reader, text);
+	for (; arraytext_next(&reader, &element); n++)
 	{
-		bool is_null;
-
-		element.len = 0;
-		is_valid =
-			next_element(&cur, &element, &is_null) && cursor_get_u8(&cur, &c);
-		has_nulls |= is_null;
-		buf_put_u32be(out, is_null ? UINT32_MAX : (uint32_t) element.len);
-		if (!is_null)
-			buf_append(out, element.data, element.len);
+		has_nulls |= element.data == NULL;
+		buf_put_u32be(out, element.data == NULL ? UINT32_MAX :
+												  (uint32_t) element.len);
+		buf_append(out, element.data, element.len);
 	}
-	buf_free(&element);
-	buf_set_u32be(out, head, 1);
+	arraytext_close(&reader);
+	buf_set_u32be(out, head, n > 0);
 	buf_set_u32be(out, head + 4, has_nulls);
 	buf_set_u32be(out, head + 8, PG_TEXT);
 	buf_set_u32be(out, head + 12, n);
 	buf_set_u32be(out, head + 16, 1);
-	return is_valid && c == '}' && cursor_left(&cur) == 0;
-}
-
-/* Read an element up to the comma or brace behind it. */
-static bool
-next_element(Cursor *text, Buf *element, bool *is_null)
-{
-	bool is_quoted = cursor_left(text) > 0 && *text->pos == '"';
-	uint8_t c;
-
-	*is_null = false;
-	if (is_quoted)
-		text->pos++;
-	while (cursor_left(text) > 0 &&
-		   (is_quoted ? *text->pos != '"' :
-						*text->pos != ',' && *text->pos != '}'))
-	{
-		(void) cursor_get_u8(text, &c);
-		/* arrays of arrays are not supported */
-		if ((!is_quoted && (c == '{' || c == '"')) ||
-			(c == '\\' && !cursor_get_u8(text, &c)))
-			return false;
-		buf_put_u8(element, c);
-	}
-	if (is_quoted)
-		return cursor_get_u8(text, &c);
-	*is_null = bytes_equal_nocase(buf_bytes(element), "null");
-	return element->len > 0;
+	/* an empty array has no dimension */
+	if (n == 0)
+		out->len = head + 12;
+	return !reader.is_malformed;
 }
 
 /* Convert an array of strings with at most one dimension. */

@@ -194,18 +194,28 @@ char *
 mcx_printf(MemContext *mcx, const char *fmt, ...)
 {
 	va_list args;
-	int len;
 	char *text;
 
 	va_start(args, fmt);
-	len = vsnprintf(NULL, 0, fmt, args);
+	text = mcx_vprintf(mcx, fmt, args);
 	va_end(args);
+	return text;
+}
+
+char *
+mcx_vprintf(MemContext *mcx, const char *fmt, va_list args)
+{
+	va_list copy;
+	int len;
+	char *text;
+
+	va_copy(copy, args);
+	len = vsnprintf(NULL, 0, fmt, copy);
+	va_end(copy);
 	if (len < 0)
 		return mcx_strdup(mcx, fmt);
 	text = mcx_alloc(mcx, (size_t) len + 1);
-	va_start(args, fmt);
 	vsnprintf(text, (size_t) len + 1, fmt, args);
-	va_end(args);
 	return text;
 }
 
