@@ -68,7 +68,8 @@ extern bool timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms);
 extern bool timetext_read_parts(Bytes text, int64_t now_ms, WrittenTime *time);
 
 /*
- * Read an interval: "1 day 2 hours", "00:05:00", "-5 min".  False: it is none.
+ * Read an interval: "1 day 2 hours", "00:05:00", "-5 min".  Returns false if
+ * the text is not an interval.
  */
 extern bool timetext_read_interval(Bytes text, WrittenInterval *interval);
 

@@ -3,8 +3,8 @@
  *    What the catalogue says of tables: their names, columns, types and
  *    comments.
  *
- * All of it is made from the descriptions of the tables (tables_get()), while
- * it is read.
+ * Each row is made from the descriptions of the tables (tables_get()) when a
+ * query reads that row.
  */
 #include "server.h"
 

@@ -19,7 +19,7 @@ typedef struct Function
 	int nargs;
 	const char *arguments; /* of sqlfunctionlist.h; NULL: nargs counts */
 	Step call;			   /* for an aggregate: with each row */
-	void (*final)(sqlite3_context *context); /* NULL: it is no aggregate */
+	void (*final)(sqlite3_context *context); /* NULL for a plain function */
 	bool is_window;							 /* final() changes nothing */
 } Function;
 

@@ -14,7 +14,7 @@
 /* a column of something in FROM */
 typedef struct Column
 {
-	const char *table; /* as the query calls it; empty: it has no name */
+	const char *table; /* alias or name of the table; may be empty */
 	const char *name;
 	const char *sqlite; /* an operand that needs no parentheses */
 	PgType type;

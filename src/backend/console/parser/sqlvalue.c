@@ -3,7 +3,7 @@
  *    Booleans, numbers, times and intervals by PostgreSQL's rules.
  *
  * Some ranges are smaller than PostgreSQL's, and there is no NaN or infinity.
- * What falls outside is an error.
+ * A value outside its type's range is an error.
  */
 #include "server.h"
 
