@@ -365,6 +365,35 @@ test_parameters(void **state)
 		"22P02 invalid input syntax for type bigint");
 }
 
+/* SQLite computes a call with constant arguments only once in each run. */
+static void
+test_second_run(void **state)
+{
+	const SqlExecReader who = {.user = "tester", .identity = &reader};
+	const char *const users[] = {"alice", "bob"};
+	const ConsoleValue *values;
+	Statement statement;
+	SqlExecQuery *query;
+
+	add_people();
+	query = prepare("SELECT pg_has_role('alice', 'app', 'member')", &statement);
+	for (size_t i = 0; i < lengthof(users); i++)
+	{
+		SqlExecStep step;
+
+		become(users[i]);
+		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
+		do
+			step = sqlexec_next(query, &values, &error);
+		while (step == SQLEXEC_PAUSE);
+		assert_int_equal(step, SQLEXEC_ROW);
+		/* alice is hidden from bob */
+		assert_int_equal(values[0].is_null, i == 1);
+		sqlexec_end(query);
+	}
+	sqlexec_forget(query);
+}
+
 int
 main(void)
 {
@@ -378,6 +407,7 @@ main(void)
 		TEST(test_queries),
 		TEST(test_refusals),
 		TEST(test_parameters),
+		TEST(test_second_run),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -647,6 +647,8 @@ test_limits(void **state)
 		 "54000 a value is too large"},
 		{"length(replace(" MEGABYTE ", '0', 'twenty characters...'))",
 		 "54000 a value is too large"},
+		{MEGABYTE " ~ '^(0|1)*$'",
+		 "54001 regular expression is too complex for this text"},
 		{"1", "1"},
 	};
 
