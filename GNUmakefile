@@ -128,7 +128,7 @@ $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/prot
 
 # generated code is not held to our warnings
 $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
-	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto -std=gnu11 $(OPTIMIZE) $(LTO) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
+	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto $(STANDARD) $(OPTIMIZE) $(LTO) $(HARDENING) $(SANITIZE) -w -c -o $@ $<
 
 $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/parser/grammar.y
 	@mkdir -p $(@D)
