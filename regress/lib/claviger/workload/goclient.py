@@ -1,7 +1,7 @@
 """The program in regress/t/clients/go, which uses etcd's Go client.
 
 Its modules come from the Go module proxy, into the build directory.  GO names
-another go than Debian's.  GO_CLIENT names a program that is already built, for
+another go than that on PATH.  GO_CLIENT names a program that is already built, for
 example with another release of the client.
 """
 
@@ -11,7 +11,6 @@ import fcntl
 import itertools
 import json
 import os
-import shutil
 import subprocess
 import threading
 
@@ -26,15 +25,13 @@ def build(source=SOURCE, program=PROGRAM):
     """Builds the program; returns what is wrong, or ''."""
     if program == os.environ.get('GO_CLIENT'):
         return ''
-    # Debian's go brings a compiled standard library; later releases compile it
-    # first
-    go = os.environ.get('GO') or shutil.which('/usr/lib/go-1.19/bin/go') or 'go'
+    go = os.environ.get('GO') or 'go'
     # modcacherw: so that the build directory can be removed
     env = dict(
         os.environ,
         GOPATH=os.path.join(WORK, 'path'),
         GOCACHE=os.path.join(WORK, 'cache'),
-        GOTOOLCHAIN='local',
+        GOTOOLCHAIN='auto',
         GOFLAGS='-modcacherw -buildvcs=false',
     )
     os.makedirs(WORK, exist_ok=True)

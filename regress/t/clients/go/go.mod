@@ -1,7 +1,7 @@
 module clientstest
 
-// what the module asks for; the go 1.19 of Debian 12 builds it as well
-go 1.22
+// Go 1.21 and later fetch this release; the Go 1.19 of Debian 12 builds as it is
+go 1.27
 
 require (
 	go.etcd.io/etcd/api/v3 v3.5.16
