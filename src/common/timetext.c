@@ -22,6 +22,9 @@ typedef struct Unit
 	Interval length;
 } Unit;
 
+/* fractions are read to 15 digits */
+#define FRACTION_UNIT INT64_C(1000000000000000)
+
 /* A time of day such as 02:30 stands for the first four units. */
 #define CLOCK_UNITS 0xf
 
@@ -40,8 +43,8 @@ static bool read_word(Bytes text, int64_t now_ms, int64_t *realtime_ms);
 static bool read_quantity(Cursor *cur, WrittenInterval *part,
 						  uint32_t *unit_bit);
 static bool read_number(Cursor *cur, size_t max_digits, int *n);
-static double read_fraction(Cursor *cur);
-static bool read_clock(Cursor *cur, int64_t *us, bool *is_irregular);
+static int64_t read_fraction(Cursor *cur);
+static bool read_clock(Cursor *cur, WrittenTime *time);
 static bool read_zone(Cursor *cur, WrittenTime *time);
 static bool skip_blanks(Cursor *cur);
 static bool take(Cursor *cur, char c);
@@ -91,7 +94,7 @@ timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 
 	if (!timetext_read_parts(text, now_ms, &time))
 		return false;
-	*realtime_ms = (time.day_us - time.zone_us) / 1000 + time.clock_us / 1000;
+	*realtime_ms = (time.day_us - time.zone_us) / 1000 + time.clock_ms;
 	return true;
 }
 
@@ -108,6 +111,7 @@ timetext_read_parts(Bytes text, int64_t now_ms, WrittenTime *time)
 	if (read_word(text, now_ms, &ms))
 	{
 		time->clock_us = ms * 1000 % TIMETEXT_DAY_US;
+		time->clock_ms = time->clock_us / 1000;
 		time->day_us = ms * 1000 - time->clock_us;
 		return true;
 	}
@@ -127,8 +131,7 @@ timetext_read_parts(Bytes text, int64_t now_ms, WrittenTime *time)
 	else if (!skip_blanks(&cur) && cursor_left(&cur) > 0 &&
 			 !is_digit_next(&cur))
 		return false;
-	if (is_digit_next(&cur) &&
-		!read_clock(&cur, &time->clock_us, &time->is_irregular))
+	if (is_digit_next(&cur) && !read_clock(&cur, time))
 		return false;
 	time->is_irregular |= time->clock_us > TIMETEXT_DAY_US;
 	(void) skip_blanks(&cur);
@@ -156,16 +159,18 @@ timetext_read_interval(Bytes text, WrittenInterval *interval)
 		const int sign = take(&cur, '-') ? -1 : 1;
 		WrittenInterval part = {0};
 		uint32_t bits = CLOCK_UNITS;
+		WrittenTime time = {0};
 		Cursor clock;
 
 		if (sign > 0)
 			(void) take(&cur, '+');
 		clock = cur;
-		if (read_clock(&clock, &part.parts.us, &part.is_irregular))
+		if (read_clock(&clock, &time))
 		{
 			cur = clock;
-			part.seconds = (double) part.parts.us / 1000000;
-			part.is_irregular |= cursor_left(&cur) > 0;
+			part.parts.us = time.clock_us;
+			part.seconds = (double) time.clock_ms / 1000;
+			part.is_irregular = time.is_irregular || cursor_left(&cur) > 0;
 		}
 		else if (!read_quantity(&cur, &part, &bits))
 			return false;
@@ -239,7 +244,7 @@ read_quantity(Cursor *cur, WrittenInterval *part, uint32_t *unit_bit)
 
 	if (!read_number(cur, 9, &n))
 		return false;
-	fraction = read_fraction(cur);
+	fraction = (double) read_fraction(cur) / FRACTION_UNIT;
 	(void) skip_blanks(cur);
 	while (cursor_left(cur) > 0 && isalpha(*cur->pos) && len < sizeof(name) - 2)
 		name[len++] = (char) tolower(*cur->pos++);
@@ -261,7 +266,10 @@ read_quantity(Cursor *cur, WrittenInterval *part, uint32_t *unit_bit)
 	part->parts.us =
 		n * unit->length.us + llrint(fraction * (double) unit->length.us +
 									 (days - trunc(days)) * TIMETEXT_DAY_US);
-	part->seconds = (n + fraction) * timetext_interval_seconds(&unit->length);
+	/* 0.7 days must not become a little less than 60480 seconds */
+	part->seconds =
+		rint((n + fraction) * timetext_interval_seconds(&unit->length) * 1e6) /
+		1e6;
 	*unit_bit = 1u << (unit - units);
 	/* A fraction of a second counts as milliseconds, too. */
 	if (unit == units && fraction != 0)
@@ -279,33 +287,28 @@ read_number(Cursor *cur, size_t max_digits, int *n)
 	return digits > 0;
 }
 
-/* The point and the digits after it; 0 if there is no point. */
-static double
+/* The point and the digits after it, in parts of FRACTION_UNIT; else 0. */
+static int64_t
 read_fraction(Cursor *cur)
 {
-	double digits = 0;
-	double unit = 1;
+	int64_t fraction = 0;
 
 	if (!take(cur, '.'))
 		return 0;
-	for (; is_digit_next(cur); cur->pos++)
-	{
-		if (unit >= 1e15)
-			continue;
-		digits = digits * 10 + (*cur->pos - '0');
-		unit *= 10;
-	}
-	return digits / unit;
+	for (int64_t unit = FRACTION_UNIT / 10; is_digit_next(cur); unit /= 10)
+		fraction += unit * (*cur->pos++ - '0');
+	return fraction;
 }
 
 /* 9:30, 09:30:00, 09:30:00.123456 */
 static bool
-read_clock(Cursor *cur, int64_t *us, bool *is_irregular)
+read_clock(Cursor *cur, WrittenTime *time)
 {
 	int hour;
 	int minute;
 	int second = 0;
 	bool has_seconds;
+	int64_t fraction;
 
 	if (!read_number(cur, 4, &hour) || !take(cur, ':') ||
 		!read_number(cur, 2, &minute) || minute > 59)
@@ -314,9 +317,13 @@ read_clock(Cursor *cur, int64_t *us, bool *is_irregular)
 	if (has_seconds && (!read_number(cur, 2, &second) || second > 60))
 		return false;
 	/* For PostgreSQL, 1:30.5 is minutes and seconds. */
-	*is_irregular |= !has_seconds && cursor_left(cur) > 0 && *cur->pos == '.';
-	*us = (hour * INT64_C(3600) + minute * 60 + second) * 1000000 +
-		  llrint(read_fraction(cur) * 1000000);
+	time->is_irregular |=
+		!has_seconds && cursor_left(cur) > 0 && *cur->pos == '.';
+	second += hour * 3600 + minute * 60;
+	fraction = read_fraction(cur);
+	time->clock_ms = second * INT64_C(1000) + fraction / (FRACTION_UNIT / 1000);
+	time->clock_us = second * INT64_C(1000000) +
+					 llrint((double) fraction / FRACTION_UNIT * 1000000);
 	return true;
 }
 

@@ -30,8 +30,9 @@
  */
 typedef struct WrittenTime
 {
-	int64_t day_us; /* midnight, since 1970 */
-	int64_t clock_us;
+	int64_t day_us;	  /* midnight, since 1970 */
+	int64_t clock_us; /* rounded, as queries need it */
+	int64_t clock_ms; /* cut off, so that UNTIL and RESTORE are never late */
 	int64_t zone_us;
 	bool is_irregular;
 } WrittenTime;
