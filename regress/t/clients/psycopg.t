@@ -98,6 +98,9 @@ def both(module, s):
         s + 'a time zone other than UTC is refused',
     )
     connection.rollback()
+    cursor.execute('SET standard_conforming_strings = 1')
+    cursor.execute('SHOW standard_conforming_strings')
+    TAP.equal(cursor.fetchall(), [('on',)], s + 'a setting of 1 is shown as on')
     cursor.execute('SELECT since FROM sessions LIMIT 1')
     TAP.ok(
         isinstance(cursor.fetchone()[0], datetime.datetime),

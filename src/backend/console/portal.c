@@ -462,9 +462,11 @@ set_setting(Portal *portal, ConsoleError *error)
 			"Write an offset in a constant, as in '2027-01-31 08:00+01', or add an interval.");
 	}
 	if (value != NULL &&
-		strcasecmp(s->name, "standard_conforming_strings") == 0 &&
-		!is_true(value))
+		strcasecmp(s->name, "standard_conforming_strings") == 0)
 	{
+		/* However the value is spelled, the setting stays as it is. */
+		if (is_true(value))
+			return true;
 		(void) console_fail(error, "0A000",
 							"standard_conforming_strings is always on");
 		return console_hint(error, "Write E'...' for a string with escapes.");

@@ -254,6 +254,7 @@ test_queries(void **state)
 		 "0.50000000000000000000|t"},
 		{"x / 2 FROM (SELECT 1 UNION SELECT 3.0) t(x) ORDER BY 1",
 		 "0.50000000000000000000 1.5000000000000000"},
+		{"1 \"day\", 2 \"month day\"", "1|2"},
 		{"1 UNION SELECT 2 INTERSECT SELECT 3", "1"},
 		{"-version AS version FROM keys ORDER BY version", "-2 -1"},
 		{"version + 1 AS v, count(*) FROM keys GROUP BY version + 1 ORDER BY v",

@@ -70,7 +70,8 @@ ExprList *
 query_alias(Parser *p, Expr *e, uint32_t at, const char *name, bool has_as)
 {
 	/* In PostgreSQL, interval '1' day is a day. */
-	if (!has_as && parser_is_listed(name, "year month day hour minute second"))
+	if (!has_as && p->text.data[at] != '"' &&
+		parser_is_listed(name, "year month day hour minute second"))
 		parser_fail_hint(
 			p, at, "42601",
 			parser_printf(p, "syntax error at or near \"%s\"", name),
