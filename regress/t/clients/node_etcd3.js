@@ -10,7 +10,9 @@ const env = process.env;
 const read = (path) => (path ? fs.readFileSync(path) : undefined);
 
 function connect(auth) {
-  const options = { hosts: env.URL };
+  // grpc-js sends the host as the TLS server name, for which Node.js refuses an
+  // IP address (RFC 6066, section 3).
+  const options = { hosts: env.URL.replace('127.0.0.1', 'localhost') };
   if (env.CA) {
     options.credentials = { rootCertificate: read(env.CA), privateKey: read(env.KEY), certChain: read(env.CERT) };
   }
