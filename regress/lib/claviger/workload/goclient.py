@@ -1,8 +1,8 @@
 """The program in regress/t/clients/go, which uses etcd's Go client.
 
 Its modules come from the Go module proxy, into the build directory.  GO names
-another go than that on PATH.  GO_CLIENT names a program that is already built, for
-example with another release of the client.
+another go than that on PATH.  GO_CLIENT names a program that is already built,
+for example with another release of the client.
 """
 
 import collections
@@ -39,7 +39,11 @@ def build(source=SOURCE, program=PROGRAM):
         print(
             '# '
             + subprocess.run(
-                [go, 'version'], capture_output=True, text=True, env=env
+                [go, 'version'],
+                capture_output=True,
+                text=True,
+                env=env,
+                cwd=source,
             ).stdout.strip()
         )
         with open(os.path.join(WORK, 'lock'), 'w') as lock:
