@@ -13,12 +13,12 @@
 
 /*
  * With the injection point, one build plays both releases of an upgrade:
- * "error:1" adds a format, which differs only in logop_format().
+ * with "error:1", it supports only the previous format.
  */
 uint16_t
 dataformat_newest(void)
 {
-	return DATA_FORMAT_NEWEST + INJECTION_POINT("next-release");
+	return DATA_FORMAT_NEWEST - INJECTION_POINT("previous-release");
 }
 
 /* The remedy is in the text, because some callers can give no hint. */

@@ -25,7 +25,7 @@
 #include "common/dataformat.h"
 #include "exportauth.h"
 
-_Static_assert(DATA_FORMAT_NEWEST == 8,
+_Static_assert(DATA_FORMAT_NEWEST == 9,
 			   "add what etcd loses of the new format to etcdlosslist.h");
 
 #define ETCDLOSS_NONE ETCDLOSS_COUNT

@@ -18,7 +18,7 @@
  * A release runs its own format and the one before it, but none before 8.  Of
  * older data, only snapshot files are read (backup/snapconvert.c).
  */
-#define DATA_FORMAT_NEWEST 8
+#define DATA_FORMAT_NEWEST 9
 #define DATA_FORMAT_OLDEST 8
 
 /* for messages that refuse data or members below DATA_FORMAT_OLDEST */
@@ -33,7 +33,7 @@
 	_Static_assert((format) == DATA_FORMAT_NEWEST, \
 				   "all supported formats have this; remove " #format)
 
-/* DATA_FORMAT_NEWEST, or more in a test of upgrades.  Any thread. */
+/* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 
 static inline bool

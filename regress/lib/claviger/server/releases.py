@@ -38,7 +38,7 @@ def injections(newest):
     """The items of CLAVIGER_INJECT with which a program supports no format
     above `newest`."""
     assert newest in (OLD, NEWEST)
-    return ['next-release=error:1'] * (newest == NEWEST)
+    return ['previous-release=error:1'] * (newest == OLD)
 
 
 class Upgradable(claviger.Server):
