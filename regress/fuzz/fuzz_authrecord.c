@@ -5,8 +5,6 @@
  * The first byte chooses: bit 0, a role instead of a user; bit 1, the checksum
  * is put behind the rest, since no fuzzer would guess it.  What is taken must
  * be encoded to the same bytes, leave the trees valid, and go away again.
- * Each input is also converted as a record of release 2.0, and the result must
- * be a valid record.
  */
 #include "server.h"
 
@@ -15,8 +13,6 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "backup/snapconvert.h"
-#include "state/mvcc/prefixlimit.h"
 
 /* this directory */
 #include "fuzz.h"
@@ -73,9 +69,9 @@ static void delete(LogOpKind kind)
 
 	if (kind == LOGOP_ROLE_DELETE)
 		op.role.name = NAME;
-	else if (auth_stored_user(store_draft(), NAME) != NULL)
+	else if (!auth_user(store_draft(), NAME)->attrs.is_external)
 		op.user.name = NAME;
-	else /* only LOGIN removes a placeholder */
+	else /* a disabled external user cannot be dropped */
 		op = (LogOp) {LOGOP_USER_ALTER,
 					  .user = {NAME, .action = USER_SET_ATTRIBUTE,
 							   .attribute = {AUTHATTR_NO_LOGIN, false}}};
@@ -121,36 +117,6 @@ try_role(Bytes record)
 	delete (LOGOP_ROLE_DELETE);
 }
 
-/* Load a record of format 7, and remove whatever that has added. */
-static void
-try_conversion(StateKind kind, Bytes record)
-{
-	StoreVersion *draft = store_draft();
-	const CowItem *limit;
-	CowCursor cursor;
-	Buf out = {0};
-
-	draft->format = 7;
-	(void) snapconvert_load_record(draft, NULL, state_kinds[kind].tag, NAME,
-								   record);
-	while ((limit = cowtree_seek(&draft->prefix_limits, &cursor,
-								 BYTES_EMPTY)) != NULL)
-		require(prefixlimit_set(draft, cowitem_key(limit), -1) == ERR_NONE);
-	if (auth_user(draft, NAME) != NULL)
-	{
-		user_encode(auth_user(draft, NAME), &out);
-		require(user_load(NULL, NAME, buf_bytes(&out)));
-		delete (LOGOP_USER_DELETE);
-	}
-	else if (auth_role(draft, NAME) != NULL)
-	{
-		role_encode(auth_role(draft, NAME), &out);
-		require(role_load(NULL, NAME, buf_bytes(&out)));
-		delete (LOGOP_ROLE_DELETE);
-	}
-	buf_free(&out);
-}
-
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -169,7 +135,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_role(buf_bytes(&record));
 	else
 		try_user(buf_bytes(&record));
-	try_conversion(data[0] & 1 ? STATE_ROLES : STATE_USERS, buf_bytes(&record));
 	buf_free(&record);
 	return 0;
 }

@@ -19,7 +19,7 @@
  * The corpora contain this record.  If its size changed, the targets would
  * reject their inputs early, and CI would pass without testing much.
  */
-static_assert(sizeof(SessionAuth) == 80,
+static_assert(sizeof(SessionAuth) == 88,
 			  "convert the corpora of keyissue, service and submission");
 
 static const Identity client = {

@@ -1468,6 +1468,12 @@ hba_is_up_to_date(void)
 }
 
 bool
+hba_is_external_name(const StoreVersion *v, Bytes name)
+{
+	return false;
+}
+
+bool
 hba_uses_method(HbaMethod method)
 {
 	return false;

@@ -48,6 +48,7 @@ permstatement_parts(const PermStatement *s)
 		.statement = s,
 		.users = cursor_make(s->users),
 		.roles = cursor_make(s->users.len == 0 ? s->roles : BYTES_EMPTY),
+		.external = cursor_make(s->external),
 	};
 }
 
@@ -57,6 +58,7 @@ permstatement_next(PermPart *part)
 {
 	const PermStatement *s = part->statement;
 	const bool creates_user = s->kind == PERMSTATEMENT_CREATE_USER;
+	uint8_t flag;
 
 	part->kind = s->kind;
 	if (cursor_get_bytes(&part->roles, &part->role))
@@ -67,9 +69,12 @@ permstatement_next(PermPart *part)
 	}
 	if (!cursor_get_bytes(&part->users, &part->user))
 		return false;
+	part->is_external = cursor_get_u8(&part->external, &flag) && flag != 0;
 	part->role = BYTES_EMPTY;
 	part->roles = cursor_make(s->roles);
-	return creates_user || s->roles.len == 0 ||
+	if (part->is_external && s->kind != PERMSTATEMENT_DROP_USER)
+		part->kind = PERMSTATEMENT_CREATE_USER;
+	return part->kind == PERMSTATEMENT_CREATE_USER || s->roles.len == 0 ||
 		   cursor_get_bytes(&part->roles, &part->role);
 }
 
@@ -88,7 +93,10 @@ permstatement_part_op(const PermPart *part)
 									 .phc = s->phc,
 									 .no_password = s->phc.len == 0}};
 		case PERMSTATEMENT_DROP_USER:
-			return (LogOp) {.kind = LOGOP_USER_DELETE, .user.name = part->user};
+			return (LogOp) {.kind = part->is_external ?
+										LOGOP_USER_DELETE_EXTERNAL :
+										LOGOP_USER_DELETE,
+							.user.name = part->user};
 		case PERMSTATEMENT_CREATE_ROLE:
 			return (LogOp) {.kind = LOGOP_ROLE_ADD, .role.name = part->role};
 		case PERMSTATEMENT_DROP_ROLE:
@@ -134,6 +142,10 @@ has_fields(const PermStatement *s, uint32_t nusers, uint32_t nroles)
 {
 	if (s->until_s != 0 && (s->kind != PERMSTATEMENT_GRANT_ROLE_UNTIL ||
 							(uint64_t) s->until_s > CLOCK_MAX_S))
+		return false;
+	if (s->external.len > 0 &&
+		(s->external.len != nusers || s->kind == PERMSTATEMENT_CREATE_USER ||
+		 s->kind == PERMSTATEMENT_REVOKE_ROLE))
 		return false;
 	switch (s->kind)
 	{

@@ -14,7 +14,7 @@ from claviger.auth import access
 from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
-SESSIONAUTH_BYTES = 72
+SESSIONAUTH_BYTES = 80
 RULES = 'local all password\nhost +barred all reject\n%shost root,alice all password\nhost all,+clav_auditor all naughty\n'
 
 # the results of a write, a service, and a request for the key of a value

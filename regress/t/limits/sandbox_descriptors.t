@@ -36,15 +36,15 @@ STREAMS = NEEDS({'/dev/null': 1, 'write stderr': 2})
 LOCK = NEEDS({'read claviger.lock': 1})
 LOG_FILE = NEEDS({'write server.json': 1})
 DATA_KEYS = NEEDS({'read memfd:claviger data keys': 1})
-# the shared eventfds wake the raft worker's rings, its slot, and the auxiliary
-# processes
+# the shared eventfds wake the raft worker's rings, its slot, the auxiliary
+# processes, and the slot for the check of a reload
 CHILD = (
     STREAMS
     + LOCK
     + NEEDS(
         {
             'read death pipe': 1,
-            'shared eventfd': 2 + len(AUXILIARIES),
+            'shared eventfd': 3 + len(AUXILIARIES),
             'eventpoll': 1,
             'signalfd': 1,
         }

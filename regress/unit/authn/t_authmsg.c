@@ -22,7 +22,7 @@ test_reply(void **state)
 					   BYTES_LITERAL("attribution"),
 					   1,
 					   {IDENTITY_MODULE, BYTES_LITERAL("alice"), 2,
-						BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY,
+						BYTES_LITERAL("\1\0\0\0r"), .is_qualified = true,
 						.login_index = 3},
 					   .auth = {.check_generation = 5, .mac[15] = 6},
 					   .idle_ms = 4};

@@ -204,7 +204,10 @@ test_roles_of_a_stored_user(void **state)
 static void
 test_roles_of_a_module_user(void **state)
 {
-	issue_for_roles(&eve);
+	issue(&eve,
+		  (SessionAuth) {.role_names_digest =
+							 sessionauth_role_names_digest(store_draft())});
+	assert_error(verify(&eve), ERR_NONE);
 	add_role("s");
 	assert_error(verify(&eve), ERR_SESSIONAUTH_STALE);
 	apply_ok(op_role(LOGOP_ROLE_DELETE, B("r")));

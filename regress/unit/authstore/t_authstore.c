@@ -22,6 +22,7 @@
 #include "authstore/tokenvalid.h"
 
 /* what the tests share */
+#include "common/dataformat.h"
 #include "unit_auth.h"
 
 /* ---- what a sink hears, kept as tables ---- */
@@ -1281,17 +1282,25 @@ test_imported_user_replaces_placeholder(void **state)
 	UserDef def = {B("u"), &(Membership) {B("root"), 0}, .nroles = 1};
 	const UserEntry *user;
 
-	unit_store_open();
-	apply_ok((LogOp) {.kind = LOGOP_USER_ALTER,
-					  .user = {.name = def.name,
-							   .action = USER_SET_ATTRIBUTE,
-							   .attribute = {AUTHATTR_NO_LOGIN, true}}});
-	assert_null(auth_stored_user(store_draft(), def.name));
-	auth_apply_changes(store_draft(), &(PermBatch) {.users = &def, .nusers = 1},
-					   NULL);
-	user = auth_stored_user(store_draft(), def.name);
-	assert_true(user != NULL && user->attrs.no_login && user->nroles == 1);
-	unit_store_close();
+	for (uint32_t format = DATA_FORMAT_OLDEST; format <= DATA_FORMAT_NEWEST;
+		 format++)
+	{
+		unit_store_open();
+		store_draft()->format = format;
+		apply_ok((LogOp) {.kind = LOGOP_USER_ALTER,
+						  .user = {.name = def.name,
+								   .action = USER_SET_ATTRIBUTE,
+								   .attribute = {AUTHATTR_NO_LOGIN, true}}});
+		assert_true(auth_user(store_draft(), def.name)->attrs.is_external);
+		auth_apply_changes(store_draft(),
+						   &(PermBatch) {.users = &def, .nusers = 1}, NULL);
+		auth_set_password(store_draft(), def.name,
+						  &(FollowPassword) {.no_password = true}, NULL);
+		user = auth_user(store_draft(), def.name);
+		assert_true(user->attrs.no_login && !user->attrs.is_external &&
+					user->nroles == 1);
+		unit_store_close();
+	}
 }
 
 /* Such a token has no credential revision that NOLOGIN could outdate. */

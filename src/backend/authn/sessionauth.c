@@ -33,7 +33,7 @@
 
 #define KEY_BYTES 32
 
-static_assert(sizeof(SessionAuth) == 8 * 8 + SESSIONAUTH_MAC_BYTES,
+static_assert(sizeof(SessionAuth) == 9 * 8 + SESSIONAUTH_MAC_BYTES,
 			  "the MAC would cover padding");
 
 /* counters that the authenticator writes */
@@ -47,7 +47,6 @@ typedef struct Invalidations
 static uint8_t *key;
 static Invalidations *invalidations;
 
-static uint64_t digest_all_roles(const StoreVersion *v);
 static void compute_mac(Bytes text, uint8_t mac[SESSIONAUTH_MAC_BYTES]);
 static EVP_MAC_CTX *create_context(void);
 
@@ -94,19 +93,31 @@ sessionauth_issuer_generation(void)
 uint64_t
 sessionauth_roles_digest(const StoreVersion *v, const Identity *identity)
 {
-	const UserEntry *user = auth_user(v, identity->user);
-	RoleNameCursor roles;
 	Buf names = {0};
-	uint64_t digest;
-
-	if (identity->kind == IDENTITY_MODULE)
-		return digest_all_roles(v);
-	if (user == NULL)
-		return 1;
-	roles = user_roles_now(user, &names);
-	digest =
+	const RoleNameCursor roles =
+		held_roles(auth_user(v, identity->user), BYTES_EMPTY, true, &names);
+	const uint64_t digest =
 		bytes_hash(bytes_make(roles.pos, (size_t) (roles.end - roles.pos)));
+
 	buf_free(&names);
+	return (digest + 2 * (uint64_t) v->format) | 1;
+}
+
+/* The digest is computed once for each auth revision. */
+uint64_t
+sessionauth_role_names_digest(const StoreVersion *v)
+{
+	static _Thread_local uint64_t revision;
+	static _Thread_local uint64_t digest;
+
+	if (revision != v->auth_revision)
+	{
+		revision = v->auth_revision;
+		digest = 0;
+		COWTREE_FOREACH (item, &v->roles)
+			digest = (digest ^ bytes_hash(cowitem_key(item))) *
+					 UINT64_C(0x9e3779b97f4a7c15);
+	}
 	return digest | 1;
 }
 
@@ -133,7 +144,9 @@ sessionauth_is_stale(const StoreVersion *v, const Identity *identity,
 			   sessionauth_generation(control_reload_generation()) ||
 		   (deadline_ms >= 0 && deadline_ms <= clock_monotonic_ms()) ||
 		   (auth->roles_digest != 0 &&
-			auth->roles_digest != sessionauth_roles_digest(v, identity));
+			auth->roles_digest != sessionauth_roles_digest(v, identity)) ||
+		   (auth->role_names_digest != 0 &&
+			auth->role_names_digest != sessionauth_role_names_digest(v));
 }
 
 /* Compute the MAC that the head of this file describes. */
@@ -214,24 +227,6 @@ sessionauth_is_signed(int slot, uint64_t generation, const Identity *identity,
 
 	sessionauth_sign(slot, generation, identity, &expected);
 	return CRYPTO_memcmp(expected.mac, auth->mac, sizeof(auth->mac)) == 0;
-}
-
-/* A digest of the names of all roles, computed once for each auth revision. */
-static uint64_t
-digest_all_roles(const StoreVersion *v)
-{
-	static _Thread_local uint64_t revision;
-	static _Thread_local uint64_t digest;
-
-	if (revision != v->auth_revision)
-	{
-		revision = v->auth_revision;
-		digest = 0;
-		COWTREE_FOREACH (item, &v->roles)
-			digest = (digest ^ bytes_hash(cowitem_key(item))) *
-					 UINT64_C(0x9e3779b97f4a7c15);
-	}
-	return digest | 1;
 }
 
 /*

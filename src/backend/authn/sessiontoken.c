@@ -946,6 +946,7 @@ add_successor(TokenEntry *entry, const AuthReply *reply)
 
 	Assert(entry->is_refused && entry->token.successor == NULL);
 	updated.roles = reply->identity.roles;
+	updated.is_qualified = reply->identity.is_qualified;
 	updated.policy = reply->identity.policy;
 	if (!entry->is_indexed || !identity_equal(&updated, &reply->identity))
 		return;

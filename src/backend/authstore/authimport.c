@@ -56,7 +56,7 @@ auth_import(StoreVersion *draft, const FollowOp *op, const AuthSink *sink,
 /*
  * Did a file of permissions create the user, only for predefined roles other
  * than root?  Such a user has no hash, and is not marked as having no password.
- * The placeholder of an external user also stays.
+ * A user that NOLOGIN has created also stays.
  */
 bool
 auth_import_keeps(const UserEntry *user)

@@ -57,7 +57,7 @@ static ErrCode passwords_expire(const Change *change, int64_t now_s);
 static void set_no_login(const Change *change, const UserEntry *old,
 						 bool no_login);
 static bool could_lock_out(const StoreVersion *v, const UserEntry *user,
-						   Bytes caller);
+						   const Identity *caller);
 static bool has_other_admin(const StoreVersion *v, const UserEntry *user,
 							Bytes caller);
 static bool is_permanent_admin(const UserEntry *user);
@@ -121,6 +121,7 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 		case LOGOP_USER_ADD:
 			return user_add(&change, op);
 		case LOGOP_USER_DELETE:
+		case LOGOP_USER_DELETE_EXTERNAL:
 			return user_delete(&change, op);
 		case LOGOP_USER_CHANGE_PASSWORD:
 			return user_change_password(&change, op);
@@ -230,11 +231,14 @@ auth_set_password(StoreVersion *draft, Bytes user,
 
 	Assert(old != NULL && password->phc.len <= AUTH_MAX_PHC_BYTES);
 	if (old->attrs.no_password == password->no_password &&
+		!old->attrs.is_external &&
 		bytes_equal(user_phc(old, plain), password->phc))
 		return;
 	bump_revision(&change);
 	parts = user_parts(old, password->phc);
 	parts.attrs.no_password = password->no_password;
+	/* the followed etcd has this user now, so the user goes when etcd's does */
+	parts.attrs.is_external = false;
 	parts.cred_rev = draft->auth_revision;
 	parts.attrs.old_cred_rev = 0;
 	tell_password(&change, user, password->phc);
@@ -326,11 +330,13 @@ user_add(const Change *change, const LogOp *op)
 
 /*
  * Delete a user and invalidate the user's tokens.  root cannot be deleted while
- * authentication is on.
+ * authentication is on.  An external user loses only the record, and keeps the
+ * leases and the usage record.
  */
 static ErrCode
 user_delete(const Change *change, const LogOp *op)
 {
+	const bool is_external = op->kind == LOGOP_USER_DELETE_EXTERNAL;
 	Bytes name = op->user.name;
 	const UserEntry *user;
 
@@ -341,7 +347,7 @@ user_delete(const Change *change, const LogOp *op)
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
 	/* cleaning up unused users must not let anybody back in */
-	if (user->attrs.is_external)
+	if (user_keeps_person_out(user, is_external))
 		return ERR_USER_IS_EXTERNAL;
 	tell_memberships(change, user, &(UserParts) {.name = name});
 	authchange_tell(change->sink,
@@ -350,7 +356,8 @@ user_delete(const Change *change, const LogOp *op)
 	readpermlog_add(change->draft, (ReadPermChange) {.user = name});
 	bump_revision(change);
 	tell_tokens_invalid(change, name);
-	if (change->sink != NULL && change->sink->on_user_deleted != NULL)
+	if (!is_external && change->sink != NULL &&
+		change->sink->on_user_deleted != NULL)
 		change->sink->on_user_deleted(change->sink->arg, name);
 	return ERR_NONE;
 }
@@ -368,7 +375,7 @@ user_change_password(const Change *change, const LogOp *op)
 
 	if (old == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (old->attrs.is_external)
+	if (user_is_placeholder(change->draft, old))
 		return ERR_USER_IS_EXTERNAL;
 	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
@@ -471,7 +478,7 @@ set_user_attribute(const Change *change, const LogOp *op)
 
 	if (old == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (old->attrs.is_external)
+	if (user_is_placeholder(change->draft, old))
 		return ERR_USER_IS_EXTERNAL;
 	if (old->attrs.values[wanted->attr] == wanted->value)
 		return ERR_NONE;
@@ -515,9 +522,9 @@ change_login(const Change *change, const LogOp *op)
 	if (user->attrs.no_login == no_login)
 		return ERR_NONE;
 	if (no_login && !op->user.is_forced &&
-		could_lock_out(change->draft, user, op->identity.user))
+		could_lock_out(change->draft, user, &op->identity))
 		return ERR_NOLOGIN_LOCKS_OUT;
-	if (user->attrs.is_external)
+	if (user_is_only_disabled(user))
 		enable_external_user(change, user);
 	else
 		set_no_login(change, user, no_login);
@@ -525,8 +532,8 @@ change_login(const Change *change, const LogOp *op)
 }
 
 /*
- * Occupy the name with a placeholder, so that token_is_valid() refuses it.  The
- * user is not new, and so keeps the leases and the usage record.
+ * Create an entry for the name, so that token_is_valid() refuses it.  The user
+ * is not new, and so keeps the leases and the usage record.
  */
 static ErrCode
 disable_external_user(const Change *change, const LogOp *op)
@@ -552,11 +559,11 @@ disable_external_user(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
-/* Remove the placeholder.  revokedtoken_cut_off() keeps old tokens invalid. */
+/* Remove the entry.  revokedtoken_cut_off() keeps old tokens invalid. */
 static void
 enable_external_user(const Change *change, const UserEntry *user)
 {
-	Assert(user->attrs.is_external);
+	Assert(user_is_only_disabled(user));
 	remove_user(change, user);
 	bump_revision(change);
 }
@@ -656,6 +663,7 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
 	parts.cred_rev = change->draft->auth_revision;
 	parts.attrs.old_cred_rev = 0;
 	parts.attrs.no_login = no_login;
+	parts.attrs.is_external = false;
 	replace_credentials(change, old, &parts);
 }
 
@@ -664,11 +672,17 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
  * is always so for root, because all other statements rely on root to remain.
  */
 static bool
-could_lock_out(const StoreVersion *v, const UserEntry *user, Bytes caller)
+could_lock_out(const StoreVersion *v, const UserEntry *user,
+			   const Identity *caller)
 {
-	if (bytes_equal_cstr(cowitem_key(&user->item), AUTH_ROOT_USER))
+	const Bytes name = cowitem_key(&user->item);
+	/* the caller may have the role root from its source */
+	const bool is_admin = user->is_admin || (caller->is_qualified &&
+											 bytes_equal(caller->user, name));
+
+	if (bytes_equal_cstr(name, AUTH_ROOT_USER))
 		return true;
-	return user->is_admin && !has_other_admin(v, user, caller);
+	return is_admin && !has_other_admin(v, user, caller->user);
 }
 
 /*
@@ -722,7 +736,7 @@ user_grant_role(const Change *change, const LogOp *op)
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (user->attrs.is_external)
+	if (user_is_placeholder(change->draft, user))
 		return ERR_USER_IS_EXTERNAL;
 	if (!auth_role_is_known(change->draft, granted.role))
 		return ERR_ROLE_NOT_FOUND;
@@ -948,7 +962,7 @@ set_user(const Change *change, const UserDef *def)
 {
 	const UserEntry *old = auth_user(change->draft, def->name);
 
-	if (old != NULL && !old->attrs.is_external)
+	if (old != NULL && !user_is_placeholder(change->draft, old))
 	{
 		replace_roles(change, old, def->roles, def->nroles);
 		return;
@@ -1056,7 +1070,9 @@ add_user(const Change *change, UserParts *parts)
 {
 	parts->cred_rev = change->draft->auth_revision;
 	replace_user(change, NULL, parts);
-	if (change->sink != NULL && change->sink->on_user_added != NULL)
+	/* a qualified name stays the same person, who keeps the leases */
+	if (change->sink != NULL && change->sink->on_user_added != NULL &&
+		!auth_name_may_be_qualified(change->draft, parts->name))
 		change->sink->on_user_added(change->sink->arg, parts->name);
 }
 
@@ -1077,12 +1093,11 @@ replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 {
 	UserEntry *user = user_make(parts);
 
-	Assert(
-		!user->attrs.is_external ||
-		(user->attrs.no_login && user->attrs.no_password && user->nroles == 0));
+	Assert(!user->attrs.is_external ||
+		   (user->attrs.no_login && user->attrs.no_password));
 	user->change_number = readpermlog_number(change->draft);
 	cowtree_put(&change->draft->users, &user->item);
-	if (!user->attrs.is_external)
+	if (old != NULL || !user->attrs.is_external)
 		tell_memberships(change, old, parts);
 	if (old != NULL)
 		user_retire(old);

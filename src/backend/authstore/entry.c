@@ -301,35 +301,31 @@ role_names_next(RoleNameCursor *cursor, Bytes *name)
 	return true;
 }
 
+/* Append the union of two sorted lists. */
+void
+role_names_merge(RoleNameCursor a, RoleNameCursor b, Buf *names)
+{
+	Bytes of_a;
+	Bytes of_b;
+	bool has_a = role_names_next(&a, &of_a);
+	bool has_b = role_names_next(&b, &of_b);
+
+	while (has_a || has_b)
+	{
+		const int order = !has_b ? -1 : !has_a ? 1 : bytes_compare(of_a, of_b);
+
+		role_names_add(names, order <= 0 ? of_a : of_b);
+		if (order <= 0)
+			has_a = role_names_next(&a, &of_a);
+		if (order >= 0)
+			has_b = role_names_next(&b, &of_b);
+	}
+}
+
 bool
 user_has_role(const UserEntry *user, Bytes role)
 {
 	return role_names_contain(user_roles(user), role);
-}
-
-/*
- * Is the identity subject to limits?  It is not while authentication is off,
- * nor if it is the server itself or has the role root.  If the result is true,
- * *roles is set to its roles, unless roles is NULL.
- */
-bool
-auth_is_limited(const StoreVersion *v, const Identity *identity,
-				RoleNameCursor *roles)
-{
-	RoleNameCursor names = {NULL, NULL};
-	const UserEntry *user;
-
-	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL)
-		return false;
-	user =
-		identity->kind == IDENTITY_MODULE ? NULL : auth_user(v, identity->user);
-	if (user != NULL)
-		names = user_roles(user);
-	else if (identity->roles.len > 0)
-		names = role_names_begin(identity->roles);
-	if (roles != NULL)
-		*roles = names;
-	return !role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
 /*

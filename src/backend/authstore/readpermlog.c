@@ -148,15 +148,18 @@ readpermlog_steady_roles(const StoreVersion *v, uint64_t since,
 
 	if (v->last_evicted > since)
 	{
-		RoleNameCursor names = {NULL, NULL};
+		Buf all = {0};
+		RoleNameCursor names;
 		Bytes name;
 
-		(void) auth_is_limited(v, identity, &names);
+		readpermlog_put_roles(v, identity, &all);
+		names = role_names_begin(buf_bytes(&all));
 		while (role_names_next(&names, &name))
 		{
 			if (is_same_role(v, since, name))
 				role_names_add(roles, name);
 		}
+		buf_free(&all);
 		return is_same_user(v, since, identity);
 	}
 	readpermlog_put_roles(v, identity, roles);
@@ -182,10 +185,8 @@ void
 readpermlog_put_roles(const StoreVersion *v, const Identity *identity,
 					  Buf *roles)
 {
-	RoleNameCursor names = {NULL, NULL};
-
-	(void) auth_is_limited(v, identity, &names);
-	buf_append(roles, names.pos, (size_t) (names.end - names.pos));
+	if (v->auth_enabled)
+		identity_put_roles(v, identity, roles);
 }
 
 /* This needs the earlier roles, because a dropped role has no members. */
@@ -201,6 +202,10 @@ readpermlog_has_revocation(const StoreVersion *v, uint64_t since,
 		RoleNameCursor names = role_names_begin(roles);
 		Bytes name;
 
+		/* a module's user may have lost its record, and all grants with it */
+		if (auth_user(v, identity->user) == NULL &&
+			!bytes_equal(roles, identity->roles))
+			return true;
 		while (role_names_next(&names, &name))
 		{
 			if (!is_same_role(v, since, name))
@@ -309,7 +314,7 @@ add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,
 }
 
 /*
- * Is it certain that the identity has had the same names of roles since that
+ * Is it certain that the identity has had all its present roles since that
  * version, and that is_same_role() can tell whether they have changed?
  */
 static bool

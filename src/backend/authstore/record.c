@@ -356,8 +356,7 @@ user_is_consistent(const UserParts *user)
 {
 	const AuthAttrs *attrs = &user->attrs;
 
-	if (attrs->is_external &&
-		(!attrs->no_login || !attrs->no_password || user->nroles > 0))
+	if (attrs->is_external && (!attrs->no_login || !attrs->no_password))
 		return false;
 	return attrs->old_cred_rev < user->cred_rev &&
 		   (!attrs->no_password || user->phc.len == 0);

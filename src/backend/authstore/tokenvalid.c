@@ -36,9 +36,9 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 	if (identity->kind == IDENTITY_CN && stored != NULL &&
 		stored->attrs.no_login)
 		return false;
-	/* a name means one user, and a stored user may have got it since */
+	/* a name means one user, and only its own source may add roles to it */
 	if (identity->kind == IDENTITY_MODULE)
-		return stored == NULL;
+		return user_admits_module(stored, identity->is_qualified);
 	if (identity->kind == IDENTITY_CN && identity->credential.is_known)
 		return revokedcert_find(v, identity->credential.fingerprint) == NULL;
 	return true;

@@ -31,6 +31,7 @@ typedef struct EntryParts
 	Bytes items;
 } EntryParts;
 
+static bool keeps_source_roles(const StoreVersion *v, const UserEntry *user);
 static void add_report(const UsageChange *change, const EntryParts *report);
 static void evict_one(const UsageChange *change);
 static bool is_stored(const StoreVersion *v, const UsageEntry *entry);
@@ -109,18 +110,29 @@ usage_last_s(const UsageEntry *entry, UsageKind kind, const KeyRange *keys)
 
 /*
  * Prepare the edges of a user's permissions, which are collected on first use.
- * `roles` applies only if the user is not stored.  The caller must call
- * usageedges_free().
+ * The caller must call usageedges_free().
  */
 UsageEdges
 usage_edges(const StoreVersion *v, Bytes user, Bytes roles)
 {
-	const UserEntry *stored = auth_stored_user(v, user);
+	const UserEntry *stored = auth_user(v, user);
+	UsageEdges edges = {.v = v};
 
-	return (UsageEdges) {
-		.v = v,
-		.roles = stored != NULL ? user_roles(stored) : role_names_begin(roles),
-	};
+	edges.roles =
+		held_roles(stored, keeps_source_roles(v, stored) ? roles : BYTES_EMPTY,
+				   false, &edges.role_names);
+	return edges;
+}
+
+/* An entry can still have the roles of a user whom a stored one has displaced.
+ */
+Bytes
+usage_source_roles(const StoreVersion *v, const UsageEntry *entry)
+{
+	return entry != NULL && usage_is_of_user(entry) &&
+				   keeps_source_roles(v, auth_user(v, usage_name(entry))) ?
+			   entry->roles :
+			   BYTES_EMPTY;
 }
 
 void
@@ -253,6 +265,14 @@ usage_load(StoreVersion *draft, Bytes key, Bytes record)
 	else if (draft != NULL)
 		(void) put_entry(draft, &parts);
 	return NULL;
+}
+
+/* Can a module's user have the name of this user, who may be NULL? */
+static bool
+keeps_source_roles(const StoreVersion *v, const UserEntry *user)
+{
+	return user == NULL || user->attrs.is_external ||
+		   auth_name_may_be_qualified(v, cowitem_key(&user->item));
 }
 
 /*

@@ -77,6 +77,7 @@ static int compare_items(const UsageItem *a, const UsageItem *b);
 void
 usageedges_free(UsageEdges *edges)
 {
+	buf_free(&edges->role_names);
 	mcx_destroy(edges->mcx);
 	edges->mcx = NULL;
 }

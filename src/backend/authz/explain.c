@@ -18,7 +18,7 @@ static bool permits_key(const StoreVersion *v, const Identity *identity,
 static bool permits(const StoreVersion *v, const Identity *identity,
 					AccessOp op);
 static AccessGrant find_grant(const StoreVersion *v, const Identity *identity,
-							  const AccessOp *op);
+							  RoleNameCursor names, const AccessOp *op);
 static AccessGrant grant_on_key(const StoreVersion *v, RoleNameCursor names,
 								bool writes, Bytes key);
 static AccessGrant grant_on_lease(const StoreVersion *v, RoleNameCursor names,
@@ -36,6 +36,8 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 	ErrCode error = authorize(v, identity, list);
 	AccessGrant *grants =
 		mcx_alloc0(list->mcx, (list->n + 1) * sizeof(*grants));
+	const RoleNameCursor roles =
+		identity_roles(v, identity, false, &(Buf) {.mcx = list->mcx});
 
 	*report = (AccessReport) {.grants = grants};
 	for (uint32_t i = 0; i < list->n && report->failed == NULL; i++)
@@ -45,7 +47,8 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 		if (authorize(v, identity, &one) != ERR_NONE)
 			report->failed = &list->ops[i];
 		else
-			grants[report->ngrants++] = find_grant(v, identity, &list->ops[i]);
+			grants[report->ngrants++] =
+				find_grant(v, identity, roles, &list->ops[i]);
 	}
 	return error;
 }
@@ -80,15 +83,14 @@ bool
 explain_permits_part(const StoreVersion *v, const Identity *identity,
 					 uint32_t access, const KeyRange *keys, MemContext *mcx)
 {
-	const UserEntry *user = auth_user(v, identity->user);
 	RangeSet edges = {.mcx = mcx};
 	PolicyItem item;
 	Cursor items;
 
 	rangeset_add(&edges, keys);
-	auth_add_permitted(
-		v, user != NULL ? user_roles(user) : role_names_begin(identity->roles),
-		PERM_READWRITE, &edges);
+	auth_add_permitted(v,
+					   identity_roles(v, identity, false, &(Buf) {.mcx = mcx}),
+					   PERM_READWRITE, &edges);
 	(void) policy_open(identity->policy, &items);
 	while (policy_next(&items, &item))
 		rangeset_add(&edges, &item.range);
@@ -137,21 +139,18 @@ permits(const StoreVersion *v, const Identity *identity, AccessOp op)
 		   ERR_NONE;
 }
 
-/* Find the grant for a need that is met. */
+/* Find the grant for a need that is met.  names are the identity's roles. */
 static AccessGrant
-find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
+find_grant(const StoreVersion *v, const Identity *identity,
+		   RoleNameCursor names, const AccessOp *op)
 {
 	const AccessGrant none = {.role = BYTES_EMPTY};
 	const AccessGrant auditor = {.role = BYTES_LITERAL(AUTH_ROLE_AUDITOR)};
-	RoleNameCursor names = role_names_begin(identity->roles);
 
 	if (!store_authenticates(v) || identity->kind == IDENTITY_INTERNAL ||
 		op->need == NEED_NOBODY || op->need == NEED_ANY_NAME ||
 		op->need == NEED_IDENTITY)
 		return none;
-	/* a need is met, so the user exists */
-	if (identity->kind != IDENTITY_MODULE)
-		names = user_roles(auth_user(v, identity->user));
 	if (role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE)))
 		return (AccessGrant) {.role = BYTES_LITERAL(AUTH_ROOT_ROLE)};
 	switch (op->need)

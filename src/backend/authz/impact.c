@@ -11,7 +11,8 @@
  * A role grant may expire, so the sets are also compared at each expiry time.
  * A loss that occurs only then is reported as IMPACT_MAY_BREAK.
  *
- * A user whom a module names has the roles that the module gave last.
+ * A user whom a module names has the roles that the module gave last.  A stored
+ * user keeps them beside the grants only if the name is qualified.
  *
  * Roles also select HBA rules and the policies of modules.  The record has no
  * addresses, and a policy is known only to its module.  So an active user may
@@ -42,9 +43,12 @@ typedef struct Subject
 	bool is_address;
 	const UsageEntry *usage; /* may be NULL */
 	int64_t since_s;
+	Bytes given;	  /* the roles from a module */
+	bool keeps_given; /* even as a stored user */
 } Subject;
 
-static Subject subject_of_user(const StoreVersion *v, Bytes name);
+static Subject subject_of_user(const StoreVersion *v, Bytes name,
+							   const ImpactOps *ops);
 static bool is_affected(const UserDef *old, const UserDef *new,
 						const PermModel *changed);
 static void compare_user(Impact *impact, const Subject *subject,
@@ -55,9 +59,11 @@ static void note_later_losses(Impact *impact, const Subject *subject,
 static void compare_roles(Impact *impact, const Subject *subject,
 						  const UserDef *old, const UserDef *new,
 						  const ImpactOps *ops);
-static uint32_t compare_logins_at(const UserDef *old, const UserDef *new,
-								  int64_t time_s, const ImpactOps *ops);
-static void put_roles_at(const UserDef *user, int64_t time_s, Buf *roles);
+static uint32_t compare_logins_at(const Subject *subject, const UserDef *old,
+								  const UserDef *new, int64_t time_s,
+								  const ImpactOps *ops);
+static void put_roles_at(const Subject *subject, const UserDef *user,
+						 int64_t time_s, Buf *roles);
 static Permitted permitted_to(const PermModel *model, const Subject *subject,
 							  int64_t time_s);
 static void add_role(Permitted *permitted, const PermModel *model, Bytes role);
@@ -106,17 +112,27 @@ impact_of_change(const PermModel *before, const PermModel *after, ImpactOps ops)
 									after->users[i - before->nusers].name;
 		const UserDef *old = permmodel_user(before, name);
 		const UserDef *new = permmodel_user(after, name);
-		const Subject subject = subject_of_user(v, name);
+		const Subject subject = subject_of_user(v, name, &ops);
+		const UserDef no_grants = {.name = name};
 
-		if (is_old ? is_affected(old, new, &changed) : old == NULL)
+		if (!is_old && old != NULL)
+			continue;
+		if (old == NULL || subject.given.len > 0 ||
+			is_affected(old, new, &changed))
 			compare_user(&impact, &subject, before, after);
-		if (is_old && new != NULL && !permmodel_users_are_equal(old, new))
+		/* a module's user exists without the record too */
+		if (subject.keeps_given && subject.given.len > 0)
+		{
+			old = old != NULL ? old : &no_grants;
+			new = new != NULL ? new : &no_grants;
+		}
+		if (old != NULL && new != NULL && !permmodel_users_are_equal(old, new))
 			compare_roles(&impact, &subject, old, new, &ops);
 	}
 	COWTREE_FOREACH (item, &v->usage.entries)
 	{
 		const UsageEntry *entry = container_of(item, UsageEntry, item);
-		const Subject subject = subject_of_user(v, usage_name(entry));
+		const Subject subject = subject_of_user(v, usage_name(entry), &ops);
 
 		if (entry->roles.len > 0 &&
 			permmodel_user(before, subject.name) == NULL &&
@@ -146,8 +162,9 @@ impact_of_enforcing(const StoreVersion *v, MemContext *mcx)
 	COWTREE_FOREACH (item, &v->usage.entries)
 	{
 		const UsageEntry *entry = container_of(item, UsageEntry, item);
-		const Subject subject = {usage_name(entry), !usage_is_of_user(entry),
-								 entry, entry->since_s};
+		const Subject subject = {
+			usage_name(entry), !usage_is_of_user(entry),	 entry,
+			entry->since_s,	   usage_source_roles(v, entry), true};
 		const Permitted permitted = permitted_to(&model, &subject, 0);
 		const Permitted lost = subtract(&all, &permitted);
 
@@ -165,12 +182,19 @@ impact_count_breaking(const Impact *impact)
 		   impact->effects[IMPACT_MAY_BREAK].total;
 }
 
+/* What is known of a user, who need not be stored. */
 static Subject
-subject_of_user(const StoreVersion *v, Bytes name)
+subject_of_user(const StoreVersion *v, Bytes name, const ImpactOps *ops)
 {
 	const UsageEntry *usage = usage_of_user(v, name);
 
-	return (Subject) {name, false, usage, usage_since_s(v, usage)};
+	return (Subject) {
+		.name = name,
+		.usage = usage,
+		.since_s = usage_since_s(v, usage),
+		.given = usage != NULL ? usage->roles : BYTES_EMPTY,
+		.keeps_given = ops->is_qualified != NULL && ops->is_qualified(v, name),
+	};
 }
 
 /*
@@ -203,7 +227,7 @@ compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 	const Permitted gained = subtract(&new, &old);
 
 	/* a new stored user displaces a module's user of the same name */
-	if (subject->usage != NULL && subject->usage->roles.len > 0 &&
+	if (subject->given.len > 0 && !subject->keeps_given &&
 		permmodel_user(before, subject->name) == NULL &&
 		permmodel_user(after, subject->name) != NULL)
 		add_row(impact, IMPACT_BREAKS, subject,
@@ -253,7 +277,7 @@ compare_roles(Impact *impact, const Subject *subject, const UserDef *old,
 			  const UserDef *new, const ImpactOps *ops)
 {
 	const uint32_t losses = 1 << IMPACT_BREAKS | 1 << IMPACT_MAY_BREAK;
-	const uint32_t now = compare_logins_at(old, new, 0, ops);
+	const uint32_t now = compare_logins_at(subject, old, new, 0, ops);
 	uint32_t ever = now;
 	/* any use counts, because a client with a certificate never logs in */
 	UsageItem use = {.kind = USAGE_LOGIN,
@@ -267,7 +291,7 @@ compare_roles(Impact *impact, const Subject *subject, const UserDef *old,
 								  new->roles[i - old->nroles].until_s;
 
 		if (end_s != 0)
-			ever |= compare_logins_at(old, new, end_s, ops);
+			ever |= compare_logins_at(subject, old, new, end_s, ops);
 	}
 	if ((ever & losses) != 0)
 		add_row(impact,
@@ -290,8 +314,8 @@ compare_roles(Impact *impact, const Subject *subject, const UserDef *old,
 
 /* ImpactOps.compare_logins for the roles that have not ended at time_s. */
 static uint32_t
-compare_logins_at(const UserDef *old, const UserDef *new, int64_t time_s,
-				  const ImpactOps *ops)
+compare_logins_at(const Subject *subject, const UserDef *old,
+				  const UserDef *new, int64_t time_s, const ImpactOps *ops)
 {
 	Buf old_roles = {0};
 	Buf new_roles = {0};
@@ -300,8 +324,8 @@ compare_logins_at(const UserDef *old, const UserDef *new, int64_t time_s,
 	Assert(bytes_equal(old->name, new->name));
 	if (ops->compare_logins == NULL)
 		return 0;
-	put_roles_at(old, time_s, &old_roles);
-	put_roles_at(new, time_s, &new_roles);
+	put_roles_at(subject, old, time_s, &old_roles);
+	put_roles_at(subject, new, time_s, &new_roles);
 	effects = ops->compare_logins(old->name, buf_bytes(&old_roles),
 								  buf_bytes(&new_roles));
 	buf_free(&old_roles);
@@ -309,15 +333,27 @@ compare_logins_at(const UserDef *old, const UserDef *new, int64_t time_s,
 	return effects;
 }
 
-/* Append the names of the user's roles that have not ended at time_s. */
+/*
+ * Append the subject's roles that have not ended at time_s, as in an Identity.
+ * user is NULL if the subject is not stored.
+ */
 static void
-put_roles_at(const UserDef *user, int64_t time_s, Buf *roles)
+put_roles_at(const Subject *subject, const UserDef *user, int64_t time_s,
+			 Buf *roles)
 {
-	for (uint32_t i = 0; i < user->nroles; i++)
+	Buf granted = {0};
+
+	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
 	{
 		if (user->roles[i].until_s == 0 || user->roles[i].until_s > time_s)
-			role_names_add(roles, user->roles[i].role);
+			role_names_add(&granted, user->roles[i].role);
 	}
+	role_names_merge(role_names_begin(buf_bytes(&granted)),
+					 role_names_begin(user == NULL || subject->keeps_given ?
+										  subject->given :
+										  BYTES_EMPTY),
+					 roles);
+	buf_free(&granted);
 }
 
 /*
@@ -329,20 +365,16 @@ permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 {
 	const UserDef *user =
 		subject->is_address ? NULL : permmodel_user(model, subject->name);
-	RoleNameCursor given = role_names_begin(
-		user == NULL && subject->usage != NULL ? subject->usage->roles :
-												 BYTES_EMPTY);
 	Permitted permitted = {.keys = {{.mcx = model->mcx}, {.mcx = model->mcx}}};
+	Buf names = {.mcx = model->mcx};
+	RoleNameCursor roles;
 	Bytes role;
 
 	permitted.calls[USAGE_LOGIN] = permitted.calls[USAGE_IDENTITY] =
-		user != NULL || given.pos != given.end;
-	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
-	{
-		if (user->roles[i].until_s == 0 || user->roles[i].until_s > time_s)
-			add_role(&permitted, model, user->roles[i].role);
-	}
-	while (role_names_next(&given, &role))
+		user != NULL || subject->given.len > 0;
+	put_roles_at(subject, user, time_s, &names);
+	roles = role_names_begin(buf_bytes(&names));
+	while (role_names_next(&roles, &role))
 		add_role(&permitted, model, role);
 	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
 		rangeset_normalize(&permitted.keys[kind]);

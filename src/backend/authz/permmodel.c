@@ -76,7 +76,6 @@ static_assert(PERMSTATEMENT_MAX_BYTES <= AUTH_MAX_PERM_KEY_BYTES,
 
 /*
  * Copy all stored users and roles of v into a model that can be changed freely.
- * External users are not part of a model, even while they are disabled.
  */
 PermModel
 permmodel_load(const StoreVersion *v, MemContext *mcx)
@@ -92,7 +91,7 @@ permmodel_load(const StoreVersion *v, MemContext *mcx)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
 
-		if (!user->attrs.is_external)
+		if (!user_is_placeholder(v, user))
 			model.users[model.nusers++] = user_def(user, mcx);
 	}
 	return model;
@@ -111,9 +110,10 @@ permmodel_load_named(const StoreVersion *v, const PermStatement *s,
 
 	for (Cursor names = cursor_make(s->users); cursor_get_bytes(&names, &name);)
 	{
-		const UserEntry *user = auth_stored_user(v, name);
+		const UserEntry *user = auth_user(v, name);
 
-		if (user != NULL && permmodel_user(&model, name) == NULL)
+		if (user != NULL && !user_is_placeholder(v, user) &&
+			permmodel_user(&model, name) == NULL)
 			(void) add_user(&model, user_def(user, mcx));
 	}
 	for (Cursor names = cursor_make(s->roles); cursor_get_bytes(&names, &name);)
@@ -304,7 +304,7 @@ permmodel_apply(StoreVersion *draft, const PermStatement *s,
 			const LogOp op = permstatement_part_op(&part);
 
 			error = auth_apply(draft, &op, sink);
-			Assert(error == ERR_NONE || s->if_exists);
+			Assert(error == ERR_NONE || s->if_exists || part.is_external);
 		}
 	}
 	/* without roles, the statement has done all that it says */
@@ -321,7 +321,9 @@ run_part(PermModel *m, const PermPart *part)
 {
 	const UserEntry *user = m->v != NULL ? auth_user(m->v, part->user) : NULL;
 
-	if (user != NULL && user->attrs.is_external)
+	if (user_is_placeholder(m->v, user) ||
+		(user != NULL && part->kind == PERMSTATEMENT_DROP_USER &&
+		 user_keeps_person_out(user, part->is_external)))
 		return ERR_USER_IS_EXTERNAL;
 	switch (part->kind)
 	{
@@ -371,7 +373,7 @@ create_user(PermModel *m, const PermPart *part)
 	if (part->statement->phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
 	if (!add_user(m, (UserDef) {.name = part->user}) &&
-		!part->statement->if_exists)
+		!part->statement->if_exists && !part->is_external)
 		return ERR_USER_ALREADY_EXIST;
 	return ERR_NONE;
 }

@@ -63,7 +63,7 @@ suggest_role(const StoreVersion *v, const UsageEntry *entry, MemContext *mcx)
 	Suggester s = {
 		.v = v,
 		.entry = entry,
-		.user = auth_stored_user(v, usage_name(entry)),
+		.user = auth_user(v, usage_name(entry)),
 		.mcx = mcx,
 	};
 
@@ -90,17 +90,19 @@ suggest_role(const StoreVersion *v, const UsageEntry *entry, MemContext *mcx)
 static RoleNameCursor
 permanent_roles(const Suggester *s)
 {
+	const UserDef def =
+		s->user != NULL ? user_def(s->user, s->mcx) : (UserDef) {.nroles = 0};
+	Buf granted = {.mcx = s->mcx};
 	Buf names = {.mcx = s->mcx};
-	UserDef def;
 
-	if (s->user == NULL)
-		return role_names_begin(s->entry->roles);
-	def = user_def(s->user, s->mcx);
 	for (uint32_t i = 0; i < def.nroles; i++)
 	{
 		if (def.roles[i].until_s == 0)
-			role_names_add(&names, def.roles[i].role);
+			role_names_add(&granted, def.roles[i].role);
 	}
+	role_names_merge(role_names_begin(buf_bytes(&granted)),
+					 role_names_begin(usage_source_roles(s->v, s->entry)),
+					 &names);
 	return role_names_begin(buf_bytes(&names));
 }
 

@@ -108,11 +108,11 @@ suggest_next_use(const StoreVersion *v, const UsageEntry *other, Cursor *items,
 				 UsageItem *item)
 {
 	const UserEntry *user =
-		usage_is_of_user(other) ? auth_stored_user(v, usage_name(other)) : NULL;
-	const bool is_admin = user != NULL ?
-							  user->is_admin :
-							  role_names_contain(role_names_begin(other->roles),
-												 BYTES_LITERAL(AUTH_ROOT_ROLE));
+		usage_is_of_user(other) ? auth_user(v, usage_name(other)) : NULL;
+	const bool is_admin =
+		(user != NULL && user->is_admin) ||
+		role_names_contain(role_names_begin(usage_source_roles(v, other)),
+						   BYTES_LITERAL(AUTH_ROOT_ROLE));
 
 	while (usageitem_next(items, item) && item->kind <= USAGE_WRITE)
 	{

@@ -44,6 +44,7 @@ static const struct
 
 static void list_stored_user(Lister *l, const UserEntry *user);
 static void list_module_user(Lister *l, const UsageEntry *entry);
+static void add_source_roles(Lister *l, const UsageEntry *entry);
 static void list_any_module_user(Lister *l);
 static void add_role(Lister *l, AccessPath path);
 static void add_policy(Lister *l);
@@ -90,8 +91,6 @@ list_stored_user(Lister *l, const UserEntry *user)
 {
 	const UserDef def = user_def(user, l->mcx);
 
-	if (user->attrs.is_external)
-		return;
 	for (uint32_t i = 0; i < def.nroles; i++)
 	{
 		const Membership *held = &def.roles[i];
@@ -100,6 +99,7 @@ list_stored_user(Lister *l, const UserEntry *user)
 			add_role(
 				l, (AccessPath) {.role = held->role, .until_s = held->until_s});
 	}
+	add_source_roles(l, usage_of_user(l->v, def.name));
 	add_policy(l);
 	end_subject(
 		l, user->attrs.no_login ? SUBJECT_DISABLED_USER : SUBJECT_STORED_USER,
@@ -110,20 +110,23 @@ list_stored_user(Lister *l, const UserEntry *user)
 static void
 list_module_user(Lister *l, const UsageEntry *entry)
 {
-	RoleNameCursor roles = role_names_begin(entry->roles);
+	if (!usage_is_of_user(entry) || auth_user(l->v, usage_name(entry)) != NULL)
+		return;
+	add_source_roles(l, entry);
+	add_policy(l);
+	end_subject(l, SUBJECT_MODULE_USER, usage_name(entry));
+}
+
+/* Add the paths through the roles that a module gave last.  entry may be NULL.
+ */
+static void
+add_source_roles(Lister *l, const UsageEntry *entry)
+{
+	RoleNameCursor roles = role_names_begin(usage_source_roles(l->v, entry));
 	Bytes role;
 
-	if (!usage_is_of_user(entry) ||
-		auth_stored_user(l->v, usage_name(entry)) != NULL)
-		return;
 	while (role_names_next(&roles, &role))
-		add_role(l, (AccessPath) {.role = role});
-	add_policy(l);
-	end_subject(l,
-				auth_user(l->v, usage_name(entry)) != NULL ?
-					SUBJECT_DISABLED_USER :
-					SUBJECT_MODULE_USER,
-				usage_name(entry));
+		add_role(l, (AccessPath) {.role = role, .is_from_source = true});
 }
 
 /* A module may also give roles that no stored user has. */
@@ -210,7 +213,9 @@ end_subject(Lister *l, SubjectKind subject, Bytes user)
 	{
 		AccessPath *path = &l->result.paths[l->first];
 
-		path->subject = subject;
+		path->subject = subject == SUBJECT_STORED_USER && path->is_from_source ?
+							SUBJECT_MODULE_USER :
+							subject;
 		path->user = user;
 		path->covers_all = covers_all;
 	}

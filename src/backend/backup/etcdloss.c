@@ -39,7 +39,8 @@ _Static_assert(DATA_FORMAT_NEWEST == 9,
 #define LOSS(name) (1u << ETCDLOSS_##name)
 /* whatever creates users and roles, or changes them in bulk */
 #define LOSSES_OF_DEFINITIONS \
-	(LOSS(NAMES) | LOSS(HASHES) | LOSS(PREDEFINED_ROLES) | LOSS(RECORDS))
+	(LOSS(QUALIFIED) | LOSS(NAMES) | LOSS(HASHES) | LOSS(PREDEFINED_ROLES) | \
+	 LOSS(RECORDS))
 
 #define FOREACH_USER(user, listing) \
 	COWTREE_FOREACH (item, &(listing)->v->users) \
@@ -118,6 +119,7 @@ losses_of(LogOpKind kind)
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_USER_DELETE:
+		case LOGOP_USER_DELETE_EXTERNAL:
 		case LOGOP_USER_REVOKE_ROLE:
 		case LOGOP_ROLE_DELETE:
 		case LOGOP_ROLE_GRANT_PERMISSION:
@@ -219,6 +221,20 @@ list_limits(const Listing *l)
 {
 	COWTREE_FOREACH (item, &l->v->prefix_limits)
 		say(l, "prefix %s loses its storage limit", name_of(l, item));
+}
+
+/* A snapshot has no maps, so each name that one may qualify is listed. */
+static void
+list_qualified(const Listing *l)
+{
+	FOREACH_USER (user, l)
+	{
+		if (is_exported(user) && user->nroles > 0 &&
+			auth_name_may_be_qualified(l->v, cowitem_key(&user->item)))
+			say(l,
+				"any certificate with the common name %s gets that user's roles, even if a map reserves the name",
+				name_of(l, &user->item));
+	}
 }
 
 static void

@@ -19,6 +19,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authn/hba/hba_check.h"
 #include "authn/password.h"
 #include "authstore/authstore.h"
 #include "authstore/permhistory.h"
@@ -150,6 +151,9 @@ command_user_delete(Request *req)
 		.user.name = bytes_from_cstr(message->name),
 	};
 
+	if (hba_is_external_name(store_pin(), op.user.name))
+		op.kind = LOGOP_USER_DELETE_EXTERNAL;
+	store_unpin();
 	return request_propose(req, &op, NULL);
 }
 

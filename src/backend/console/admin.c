@@ -23,6 +23,7 @@
 #include "admin.h"
 #include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
+#include "authn/hba/hba_claims.h"
 #include "authn/tokencache.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
@@ -60,8 +61,13 @@ static bool change_permissions(Planner *p);
 static void note_skipped_parts(Planner *p, const PermStatement *change);
 static const char *describe_skipped(const PermModel *model,
 									const PermPart *part);
+static const char *describe_source(const PermModel *model,
+								   const PermPart *part);
+static const char *describe_lockout(const StoreVersion *v, Bytes name,
+									MemContext *mcx);
 static bool alter_user(Planner *p);
 static bool check_user_to_disable(Planner *p, Bytes name);
+static void note_lockout(Planner *p, Bytes name);
 static bool change_password(Planner *p);
 static bool has_no_password(const char *name);
 static void alter_prefix(Planner *p);
@@ -76,6 +82,7 @@ static void maintain(Planner *p);
 static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
+static bool check_claimed_users(Planner *p, const StoreVersion *v);
 static bool revoke_token(Planner *p);
 static bool check_unknown_token(Planner *p, Bytes secret);
 static bool is_known_token(const uint8_t *fingerprint);
@@ -253,6 +260,8 @@ note_skipped_parts(Planner *p, const PermStatement *change)
 		const char *remark = describe_skipped(&model, &part);
 
 		if (remark == NULL)
+			remark = describe_source(&model, &part);
+		if (remark == NULL)
 			continue;
 		if (text.len >= MAX_REMARKS_BYTES)
 		{
@@ -295,6 +304,41 @@ describe_skipped(const PermModel *model, const PermPart *part)
 	return NULL;
 }
 
+/* What a part means for a user whom a module supplies; NULL if nothing. */
+static const char *
+describe_source(const PermModel *model, const PermPart *part)
+{
+	if (part->kind == PERMSTATEMENT_CREATE_USER)
+		return describe_lockout(model->v, part->user, model->mcx);
+	if (part->kind == PERMSTATEMENT_DROP_USER && part->is_external)
+		return mcx_printf(
+			model->mcx,
+			"\"%s\" can still log in, with the roles from the identity provider; ALTER USER ... NOLOGIN prevents that",
+			reportrows_name(model->mcx, part->user));
+	return NULL;
+}
+
+/* A warning if a stored user of this name locks out a module's user, or NULL.
+ */
+static const char *
+describe_lockout(const StoreVersion *v, Bytes name, MemContext *mcx)
+{
+	const UsageEntry *usage = usage_of_user(v, name);
+	HbaClaim owner;
+
+	if (hba_is_qualified_name(v, name) ||
+		((usage == NULL || usage->roles.len == 0) &&
+		 !hba_claims_with_roles(hba_current(), name)))
+		return NULL;
+	return mcx_printf(
+		mcx,
+		"a module cannot give roles to \"%s\" while the user is stored, so that person is locked out %s",
+		reportrows_name(mcx, name),
+		hba_find_owner(hba_current(), name, &owner) ?
+			"until FINALIZE UPGRADE" :
+			"unless a map gives the source a prefix of its own, such as sso:");
+}
+
 /*
  * Plan ALTER USER.  For a user without a password, a new one would succeed and
  * change nothing, as in etcd.
@@ -328,6 +372,8 @@ alter_user(Planner *p)
 	if (logop_changes_login(&op) && s->attribute.value != 0 && p->is_admin &&
 		!check_user_to_disable(p, op.user.name))
 		return false;
+	if (logop_changes_login(&op) && s->attribute.value == 0 && p->is_admin)
+		note_lockout(p, op.user.name);
 	if (s->user_clause == USER_CLAUSE_NONE)
 		return change_password(p);
 	if (!permsql_read_until(s, p->mcx, &op.user.until_s, p->error))
@@ -360,6 +406,18 @@ check_user_to_disable(Planner *p, Bytes name)
 		"the name \"%s\" is now disabled, but no such user is stored or has recorded activity; check the spelling",
 		shown);
 	return true;
+}
+
+/* LOGIN keeps the entry that NOLOGIN has created if it was granted a role. */
+static void
+note_lockout(Planner *p, Bytes name)
+{
+	const StoreVersion *v = store_pin();
+	const UserEntry *user = auth_user(v, name);
+
+	if (user != NULL && user->attrs.is_external && !user_is_only_disabled(user))
+		p->plan->notice = describe_lockout(v, name, p->mcx);
+	store_unpin();
 }
 
 /* A new password without a clause is etcd's call, so password_grace applies. */
@@ -682,6 +740,7 @@ finalize_upgrade(Planner *p)
 	const StoreVersion *v = store_pin();
 	LogOp op = {0};
 	const MemberEntry *blocker;
+	bool is_good;
 
 	op = (LogOp) {.kind = LOGOP_FORMAT, .format = format_plan(v)};
 	blocker = p->is_admin ? format_find_blocker(v, op.format.number) : NULL;
@@ -703,9 +762,42 @@ finalize_upgrade(Planner *p)
 			p->error->hint,
 			"Start all members with the new release, or remove members that no longer exist.");
 	}
+	is_good =
+		blocker == NULL && (!p->is_admin || op.format.number == v->format ||
+							check_claimed_users(p, v));
 	store_unpin();
 	add_logop(p, &op);
-	return blocker == NULL;
+	return is_good;
+}
+
+/*
+ * The new format takes the stored users that a map claims away from
+ * certificates, and gives their grants to the map's source.  False with an
+ * error if there are any, unless the statement has FORCE.
+ */
+static bool
+check_claimed_users(Planner *p, const StoreVersion *v)
+{
+	Buf users = {.mcx = p->mcx};
+
+	if (auth_has_qualified_names(v) ||
+		hba_claims_list(v, MAX_REMARKS_BYTES, &users) == 0)
+		return true;
+	hba_claims_log(v);
+	if (p->statement->is_forced)
+	{
+		p->plan->notice = mcx_printf(
+			p->mcx,
+			"only the source of a map can now log in as these stored users: %s",
+			text_of(p, buf_bytes(&users)));
+		return true;
+	}
+	(void) fail_with_hint(
+		p, "55000", "the identity maps claim the names of stored users",
+		"A map's source would get these users' roles, and other certificates and modules could no longer log in as them.  If that is wrong for any of them, change the map's prefix.  Otherwise, use FINALIZE UPGRADE FORCE.");
+	snprintf(p->error->detail, sizeof(p->error->detail), "The users are %s.",
+			 text_of(p, buf_bytes(&users)));
+	return false;
 }
 
 /*

@@ -23,6 +23,7 @@ dryrun_compare(const PermModel *before, const PermModel *after)
 {
 	const ImpactOps ops = {
 		.compare_logins = hba_uses_roles() ? compare_logins : NULL,
+		.is_qualified = hba_is_qualified_name,
 		.has_policies = control_hooks_have(MODULE_LIMIT),
 	};
 
@@ -119,13 +120,21 @@ dryrun_put_rows(const Impact *impact, Report *report)
 static uint32_t
 compare_logins(Bytes user, Bytes old_roles, Bytes new_roles)
 {
-	const HbaChange change = hba_compare(
-		hba_current(),
-		&(HbaUser) {.name = user, .has_role = has_role, .arg = &old_roles},
-		&(HbaUser) {.name = user, .has_role = has_role, .arg = &new_roles});
+	const bool is_unqualified = !auth_has_qualified_names(store_pin());
+	const HbaChange change =
+		hba_compare(hba_current(),
+					&(HbaUser) {.name = user,
+								.has_role = has_role,
+								.arg = &old_roles,
+								.is_unqualified = is_unqualified},
+					&(HbaUser) {.name = user,
+								.has_role = has_role,
+								.arg = &new_roles,
+								.is_unqualified = is_unqualified});
 	const ImpactEffect loss =
 		change.is_admitted ? IMPACT_MAY_BREAK : IMPACT_BREAKS;
 
+	store_unpin();
 	return (change.loses ? 1 << loss : 0) |
 		   (change.gains ? 1 << IMPACT_GAINS : 0);
 }

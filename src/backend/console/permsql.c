@@ -9,12 +9,17 @@
 #include "utils/clock.h"
 
 /* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "authstore/usage.h"
 #include "permsql.h"
 #include "reportrows.h"
 
 static PermStatement translate(const Statement *s, MemContext *mcx);
 static Bytes encode_names(const char *const *names, uint32_t n,
 						  MemContext *mcx);
+static Bytes find_external(const Statement *s, MemContext *mcx);
+static bool describe_missing_user(const PermModel *model, const PermPart *part,
+								  ConsoleError *error);
 static bool describe(const PermModel *model, const PermPart *part, ErrCode code,
 					 ConsoleError *error);
 static bool describe_missing_role(const PermPart *part, const char *role,
@@ -26,6 +31,8 @@ permsql_read(const Statement *s, MemContext *mcx, PermStatement *result,
 			 ConsoleError *error)
 {
 	*result = translate(s, mcx);
+	if (s->kind == STATEMENT_DROP_USER || s->kind == STATEMENT_GRANT_ROLE)
+		result->external = find_external(s, mcx);
 	if (!permsql_read_until(s, mcx, &result->until_s, error))
 		return false;
 	if (permstatement_is_valid(result))
@@ -144,6 +151,31 @@ encode_names(const char *const *names, uint32_t n, MemContext *mcx)
 	return buf_bytes(&list);
 }
 
+/*
+ * PermStatement.external, because apply does not know the maps.  GRANT creates
+ * only users who have been seen, so that a misspelled name still fails.
+ */
+static Bytes
+find_external(const Statement *s, MemContext *mcx)
+{
+	const StoreVersion *v = store_pin();
+	Buf flags = {.mcx = mcx};
+
+	for (uint32_t i = 0; i < s->nnames; i++)
+	{
+		const Bytes name = bytes_from_cstr(s->names[i]);
+
+		buf_put_u8(&flags, s->kind == STATEMENT_DROP_USER ?
+							   hba_is_external_name(v, name) :
+							   auth_user(v, name) == NULL &&
+								   usage_of_user(v, name) != NULL &&
+								   hba_is_qualified_name(v, name));
+	}
+	store_unpin();
+	return bytes_find(buf_bytes(&flags), 1) != NULL ? buf_bytes(&flags) :
+													  BYTES_EMPTY;
+}
+
 /* Set the error for a part that the model has refused.  Returns false. */
 static bool
 describe(const PermModel *model, const PermPart *part, ErrCode code,
@@ -165,14 +197,15 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 			return console_fail(error, "42710", "role \"%s\" already exists",
 								role);
 		case ERR_USER_NOT_FOUND:
-			return console_fail(error, "42704", "user \"%s\" does not exist",
-								user);
+			return describe_missing_user(model, part, error);
 		case ERR_USER_IS_EXTERNAL:
 			(void) console_fail(error, "55000",
 								"\"%s\" is a disabled external user", user);
 			strcpy(
 				error->hint,
-				"ALTER USER ... LOGIN releases the name, and lets that user log in again.");
+				part->kind == PERMSTATEMENT_DROP_USER ?
+					"Dropping the user would let that person log in again.  If you want that, run ALTER USER ... LOGIN first." :
+					"ALTER USER ... LOGIN releases the name, and lets that user log in again.");
 			return false;
 		case ERR_ROLE_NOT_FOUND:
 			return describe_missing_role(part, role, error);
@@ -201,6 +234,26 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 			return console_fail(error, err_info(code)->sqlstate, "%s",
 								err_info(code)->text);
 	}
+}
+
+/* A qualified name may be that of a person who has not logged in yet. */
+static bool
+describe_missing_user(const PermModel *model, const PermPart *part,
+					  ConsoleError *error)
+{
+	const char *user = reportrows_name(model->mcx, part->user);
+
+	(void) console_fail(error, "42704", "user \"%s\" does not exist", user);
+	if (model->v == NULL || part->kind == PERMSTATEMENT_DROP_USER ||
+		part->kind == PERMSTATEMENT_REVOKE_ROLE ||
+		!reportrows_can_quote(part->user) ||
+		!hba_is_qualified_name(model->v, part->user))
+		return false;
+	snprintf(
+		error->hint, sizeof(error->hint),
+		"Check the spelling.  If the person has not logged in yet, run CREATE USER %.300s first.",
+		reportrows_quote(model->mcx, part->user));
+	return false;
 }
 
 /* The hints are for people who expect a user to be a role, as in PostgreSQL. */

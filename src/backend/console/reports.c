@@ -242,8 +242,8 @@ reports_make(const Statement *statement, const Identity *reader,
 }
 
 /*
- * Stored users may have their own access explained, but may not try other
- * addresses and roles on the rules.  All else is for auditors.
+ * Stored and qualified users may have their own access explained, but may not
+ * try other addresses and roles on the rules.  All else is for auditors.
  */
 static bool
 may_see_report(const StoreVersion *v, const Identity *reader,
@@ -252,7 +252,7 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 	AccessOp need = {.need = NEED_AUDITOR};
 	const AccessList needs = {.ops = &need, .n = 1};
 
-	if (reader->kind != IDENTITY_MODULE &&
+	if ((reader->kind != IDENTITY_MODULE || reader->is_qualified) &&
 		s->kind == STATEMENT_EXPLAIN_ACCESS && s->address == NULL &&
 		s->nroles == 0)
 		need = (AccessOp) {.need = NEED_SELF_OR_AUDITOR,
@@ -266,16 +266,19 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 /* ---- EXPLAIN ACCESS user READ keys ---- */
 
 /*
- * The usage entry that supplies the user's roles.  NULL if there is none, or if
- * IN ROLE or an entry among the users decides.
+ * The usage entry that supplies the roles from the user's source.  NULL if
+ * there is none, or if IN ROLE or the stored user alone decides.
  */
 static const UsageEntry *
 recorded_user(const StoreVersion *v, const Statement *s)
 {
 	const Bytes name = bytes_from_cstr(s->names[0]);
+	const UsageEntry *entry = s->nroles > 0 ? NULL : usage_of_user(v, name);
 
-	return s->nroles > 0 || auth_user(v, name) != NULL ? NULL :
-														 usage_of_user(v, name);
+	if (entry == NULL || auth_user(v, name) == NULL)
+		return entry;
+	return entry->roles.len > 0 && hba_is_qualified_name(v, name) ? entry :
+																	NULL;
 }
 
 /* The row which says that the roles may be out of date. */
@@ -291,10 +294,11 @@ put_recorded_roles(Reporter *r, const UsageEntry *recorded)
 				   reportrows_name(r->mcx, role));
 	if (list.len == 0)
 		buf_printf(&list, "no roles");
-	put_remark(
-		r, mcx_printf(r->mcx,
-					  "assumed: %.*s, as last recorded; the user is not stored",
-					  (int) list.len, list.data));
+	put_remark(r, mcx_printf(r->mcx, "assumed: %.*s, as last recorded; %s",
+							 (int) list.len, list.data,
+							 auth_user(r->v, usage_name(recorded)) == NULL ?
+								 "the user is not stored" :
+								 "the granted roles are added"));
 }
 
 /*
@@ -340,7 +344,6 @@ explain_access(Reporter *r)
 {
 	const Identity *who = &r->reply.identity;
 	const UsageEntry *recorded = recorded_user(r->v, r->statement);
-	const UserEntry *user;
 	Buf current = {.mcx = r->mcx};
 	RoleNameCursor roles;
 	Bytes role;
@@ -357,9 +360,7 @@ explain_access(Reporter *r)
 		put_remark(r, mcx_printf(r->mcx, "HBA rule: %.*s",
 								 (int) r->reply.hba_rule.len,
 								 r->reply.hba_rule.data));
-	user = auth_user(r->v, who->user);
-	roles = user != NULL ? user_roles_now(user, &current) :
-						   role_names_begin(who->roles);
+	roles = identity_roles(r->v, who, true, &current);
 	while (role_names_next(&roles, &role))
 		explain_role(r, role);
 	put_decision(r);

@@ -20,6 +20,7 @@
 
 /* this layer and below */
 #include "authn/hba/hba_check.h"
+#include "authn/hba/hba_claims.h"
 #include "authn/module/manager.h"
 #include "common/memberpolicy.h"
 #include "hbareload.h"
@@ -46,6 +47,8 @@ static Buf results_checked;
 /* of module_describe_sandbox() */
 static Buf sandbox_in_force;
 static Buf sandbox_checked;
+/* of the latest hbareload_check_claims() */
+static Buf claims_warning;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_hba_file(const char *setting, const char *path,
@@ -55,6 +58,8 @@ static const HbaRule *find_rule_without_ca(void);
 static Bytes result_part(const Buf *results, ResultPart part);
 static bool try_rules(const void *arg, Buf *results, char *error,
 					  size_t error_size);
+static bool try_claims(const void *arg, Buf *warning, char *error,
+					   size_t error_size);
 static void warn(Buf *warnings);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
 						   char *error, size_t error_size);
@@ -76,6 +81,31 @@ hbareload_check(char *error, size_t error_size)
 			 !guc_audit_required && find_rule_without_ca() == NULL) ||
 			run_in_child_with_output(try_rules, &checked, &results_checked,
 									 error, error_size));
+}
+
+/* The postmaster must not read the store, so a child with a slot does that. */
+bool
+hbareload_check_claims(bool has_store, char *error, size_t error_size)
+{
+	int slot;
+	bool is_good;
+
+	claims_warning.len = 0;
+	if (!has_store || bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)))
+		return true;
+	slot = control_claim_auxiliary_slot();
+	Assert(slot >= 0);
+	is_good = run_in_child_with_output(try_claims, &slot, &claims_warning,
+									   error, error_size);
+	control_reap_slot(slot);
+	return is_good;
+}
+
+/* The log has the complete list. */
+Bytes
+hbareload_claims_warning(void)
+{
+	return buf_bytes(&claims_warning);
 }
 
 bool
@@ -298,6 +328,19 @@ try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 	buf_put_bytes(results, buf_bytes(&declared));
 	buf_put_bytes(results, buf_bytes(&warnings));
 	return true;
+}
+
+/* In a child, whose slot arg points to.  The postmaster releases the pin. */
+static bool
+try_claims(const void *arg, Buf *warning, char *error, size_t error_size)
+{
+	const Hba *old = hba_keep_current();
+
+	control_attach_slot(*(const int *) arg);
+	return hba_install(result_part(&results_checked, RESULT_RULES), error,
+					   error_size) &&
+		   hba_claims_check_change(store_pin(), old, warning, error,
+								   error_size);
 }
 
 /* Log the warnings about the rules, and return those of hba_lint(). */

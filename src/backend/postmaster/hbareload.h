@@ -17,6 +17,17 @@
 extern bool hbareload_check(char *error, size_t error_size);
 
 /*
+ * For a reload, after hbareload_check(): returns false with a line in error if
+ * the new maps would hand a stored administrator to another source
+ * (authn/hba/hba_claims.h).  has_store: the raft worker is running.
+ */
+extern bool hbareload_check_claims(bool has_store, char *error,
+								   size_t error_size);
+
+/* The stored users whose owner that reload changes, as a line; or empty. */
+extern Bytes hbareload_claims_warning(void);
+
+/*
  * Put into force what hbareload_check() has found good.  On a failure returns
  * false with a line in error, and the old rules stay.
  */

@@ -759,7 +759,7 @@ check_user_quota(void)
 	if (error == ERR_NONE && me.op_claim > claims_per_user() &&
 		prefixsize_net_bytes(v, &me.op) > (uint64_t) guc_max_request_bytes)
 		error = ERR_USER_COPIES_TOO_MUCH;
-	if (error != ERR_NONE && !auth_is_limited(v, &me.op.identity, NULL))
+	if (error != ERR_NONE && !auth_is_limited(v, &me.op.identity))
 		error = ERR_NONE;
 	store_unpin();
 	if (error == ERR_NONE || error == ERR_USER_COPIES_TOO_MUCH)

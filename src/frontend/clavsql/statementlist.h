@@ -134,7 +134,7 @@ STATEMENT("CHECKPOINT",
 		  "Write the tables to disk immediately.",
 		  "CHECKPOINT;")
 STATEMENT("FINALIZE UPGRADE",
-		  "FINALIZE UPGRADE",
+		  "FINALIZE UPGRADE [FORCE]",
 		  "Switch the cluster to the newest data format that its members support.  Older releases cannot run afterward.",
 		  "FINALIZE UPGRADE;")
 STATEMENT("SHOW",

@@ -44,6 +44,7 @@ typedef struct SessionAuth
 	uint64_t check_generation;	/* sessionauth_generation() before the check */
 	uint64_t issuer_generation; /* if a module has accepted the token */
 	uint64_t roles_digest; /* sessionauth_roles_digest() before the check */
+	uint64_t role_names_digest; /* if groups were left out that are no roles */
 	int64_t recheck_by_ms; /* CLOCK_MONOTONIC; modules must be asked by then */
 	int64_t grant_ends_s;  /* since 1970; the end that a module has set */
 	uint64_t jwt_key_id;   /* of the key that signed a JWT of the server */
@@ -69,11 +70,14 @@ extern uint64_t sessionauth_generation(uint64_t reload_generation);
 extern uint64_t sessionauth_issuer_generation(void);
 
 /*
- * A number, never 0, that changes with the roles of a stored user.  For the
- * user of a module, it changes with the set of roles that exist.
+ * A number, never 0, that changes with the roles of the identity's stored user,
+ * and with the data format.
  */
 extern uint64_t sessionauth_roles_digest(const StoreVersion *v,
 										 const Identity *identity);
+
+/* A number, never 0, that changes with the set of roles that exist. */
+extern uint64_t sessionauth_role_names_digest(const StoreVersion *v);
 
 /* When the record becomes stale by itself (CLOCK_MONOTONIC); -1: never. */
 extern int64_t sessionauth_deadline_ms(const SessionAuth *auth);

@@ -144,15 +144,6 @@ struct AuthChange;
 /* ---- reading ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 
-/* Like auth_user(), but NULL for the placeholder of an external user. */
-static inline const UserEntry *
-auth_stored_user(const StoreVersion *v, Bytes name)
-{
-	const UserEntry *user = auth_user(v, name);
-
-	return user != NULL && user->attrs.is_external ? NULL : user;
-}
-
 /* Are tokens with this credential revision valid?  user may be NULL. */
 extern bool user_accepts_revision(const UserEntry *user, uint64_t cred_rev);
 /* root, and the predefined roles above */
@@ -228,15 +219,55 @@ user_has_only_maintenance_roles(const UserEntry *user)
 }
 
 extern bool role_names_contain(RoleNameCursor names, Bytes role);
+extern void role_names_merge(RoleNameCursor a, RoleNameCursor b, Buf *names);
 extern bool user_has_role(const UserEntry *user, Bytes role);
 
 /*
  * Do the limits on leases and bytes bind this identity, which authorize() has
- * accepted?  Not if it has the role root, or while authentication is off.  If
- * they do, *roles gets its roles; roles may be NULL.
+ * accepted?  Not if it has the role root, or while authentication is off.
  */
-extern bool auth_is_limited(const StoreVersion *v, const Identity *identity,
-							RoleNameCursor *roles);
+extern bool auth_is_limited(const StoreVersion *v, const Identity *identity);
+
+/* ---- the roles of a client (heldroles.c) ---- */
+
+/*
+ * The roles of a client, sorted: those that its source has given, and those of
+ * its stored user.  With uses_clock, which apply must not set, roles that have
+ * ended are left out.  The result borrows from v, from the identity or from
+ * `names`, an empty Buf that the caller frees.
+ */
+extern RoleNameCursor identity_roles(const StoreVersion *v,
+									 const Identity *identity, bool uses_clock,
+									 Buf *names);
+/* Append these roles, including those that have ended, as in an Identity. */
+extern void identity_put_roles(const StoreVersion *v, const Identity *identity,
+							   Buf *out);
+/* identity_roles() for the parts.  user may be NULL; given is as in an
+ * Identity. */
+extern RoleNameCursor held_roles(const UserEntry *user, Bytes given,
+								 bool uses_clock, Buf *names);
+
+/* May a module give roles to a client of this user's name?  user may be NULL.
+ */
+static inline bool
+user_admits_module(const UserEntry *user, bool is_qualified)
+{
+	return user == NULL || (is_qualified && !user->attrs.no_login);
+}
+
+/* Does the format in force have qualified names? */
+extern bool auth_has_qualified_names(const StoreVersion *v);
+/* Could a map qualify this name?  For apply, which does not know the maps. */
+extern bool auth_name_may_be_qualified(const StoreVersion *v, Bytes name);
+/* Is this an entry of format 8 that accepts only LOGIN?  user may be NULL. */
+extern bool user_is_placeholder(const StoreVersion *v, const UserEntry *user);
+/* Has NOLOGIN created this entry, and does it hold nothing else? */
+extern bool user_is_only_disabled(const UserEntry *user);
+/*
+ * Would deleting this user let a disabled person in again?  is_external: a
+ * module can authenticate the name without the record.
+ */
+extern bool user_keeps_person_out(const UserEntry *user, bool is_external);
 
 /*
  * a walk over a role's permissions as granted, sorted by key, then range_end
@@ -277,9 +308,9 @@ typedef struct AuthSink
 	 * some or all tokens of this user are invalid now; empty: all of all users
 	 */
 	void (*on_tokens_invalid)(void *arg, Bytes user);
-	/* after on_user, if the user is new */
+	/* after on_user, if the name may have been another user's until now */
 	void (*on_user_added)(void *arg, Bytes name);
-	/* after on_tokens_invalid, if the user is gone */
+	/* after on_tokens_invalid, unless a module still has the user */
 	void (*on_user_deleted)(void *arg, Bytes name);
 	/* another row of the table "auth"; an empty record removes it */
 	void (*on_row)(void *arg, Bytes key, Bytes record);

@@ -99,10 +99,14 @@ usage_since_s(const StoreVersion *v, const UsageEntry *entry)
 }
 
 /*
- * The edges of the permissions of a stored user, or else of these roles.  The
- * name is empty for a client without a user.
+ * The edges of the permissions of a user who has these roles from a module.
+ * The name is empty for a client without a user.
  */
 extern UsageEdges usage_edges(const StoreVersion *v, Bytes user, Bytes roles);
+
+/* The roles that the entry's user last had from a module.  entry may be NULL.
+ */
+extern Bytes usage_source_roles(const StoreVersion *v, const UsageEntry *entry);
 
 /* ---- changing (Thread: apply) ---- */
 

@@ -69,6 +69,7 @@ typedef struct UsageEdges
 {
 	const StoreVersion *v;
 	RoleNameCursor roles;
+	Buf role_names; /* roles may borrow from it */
 
 	/* collected when they are first needed */
 	MemContext *mcx;

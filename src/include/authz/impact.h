@@ -58,6 +58,8 @@ typedef struct ImpactOps
 	 * are new ones.
 	 */
 	uint32_t (*compare_logins)(Bytes user, Bytes old_roles, Bytes new_roles);
+	/* Can a module give roles to a stored user of this name?  May be NULL. */
+	bool (*is_qualified)(const StoreVersion *v, Bytes user);
 	bool has_policies; /* modules may deny access because of any role */
 } ImpactOps;
 

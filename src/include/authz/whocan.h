@@ -43,7 +43,8 @@ typedef enum AccessVia
 typedef struct AccessPath
 {
 	SubjectKind subject;
-	Bytes user; /* empty for SUBJECT_ANY_x */
+	Bytes user;			 /* empty for SUBJECT_ANY_x */
+	bool is_from_source; /* a module has given the role */
 	AccessVia via;
 	Bytes role;		 /* empty: the path needs none */
 	int64_t until_s; /* since 1970: the user loses the role; 0: never */

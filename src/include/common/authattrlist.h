@@ -21,8 +21,8 @@ AUTHATTR(AUTHATTR_NO_PASSWORD, 0, 8, ATTR_OF_USER, no_password, 1, NULL, NULL)
 /* all credentials are refused */
 AUTHATTR(AUTHATTR_NO_LOGIN, 1, 8, ATTR_OF_USER, no_login, 1, "nologin", "login")
 /*
- * The entry is a placeholder that disables an external user, whose roles come
- * from a module.  It has no_login, no_password and no roles.
+ * NOLOGIN has created the entry, to disable a user whom a module may supply.
+ * It has no_login and no_password.
  */
 AUTHATTR(AUTHATTR_IS_EXTERNAL, 2, 8, ATTR_OF_USER, is_external, 1, NULL, NULL)
 /* the credential revision of the retained password */

@@ -33,6 +33,10 @@
 	_Static_assert((format) == DATA_FORMAT_NEWEST, \
 				   "all supported formats have this; remove " #format)
 
+/* the first format with qualified user names (authstore/heldroles.c) */
+#define DATA_FORMAT_QUALIFIED_NAMES 9
+ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_QUALIFIED_NAMES);
+
 /* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 

@@ -21,8 +21,7 @@ typedef enum IdentityKind
 	IDENTITY_TOKEN = 1,	   /* a stored user, by a token */
 	IDENTITY_CN = 2,	   /* the user of the connection */
 	IDENTITY_INTERNAL = 3, /* the server itself; never from a client */
-	IDENTITY_MODULE = 4	   /* a module has given the name and the roles; invalid
-							  while a stored user has the name */
+	IDENTITY_MODULE = 4	   /* a module has given the name and roles */
 } IdentityKind;
 
 #define CREDENTIAL_FINGERPRINT_BYTES 32
@@ -35,7 +34,7 @@ typedef enum IdentityKind
 #define LOGIN_ELSEWHERE 3
 /* a bit; the others identify the module */
 #define LOGIN_BY_MODULE 0x80000000u
-/* a bit with LOGIN_BY_MODULE: the rule's map has spelled out the user */
+/* a bit with LOGIN_BY_MODULE: the map has spelled out or qualified the user */
 #define LOGIN_IS_LITERAL 1u
 
 /* Which checks the login of a token has passed; see hba_permits_token(). */
@@ -78,6 +77,11 @@ typedef struct Identity
 	Bytes user;
 	uint64_t cred_rev; /* TOKEN: see authstore/authstore.h */
 	Bytes roles;	   /* MODULE: written by role_names_add() */
+	/*
+	 * MODULE: the name belongs to the module's source (authn/hba/hba_owner.h).
+	 * Otherwise the identity is invalid while a stored user has the name.
+	 */
+	bool is_qualified;
 	Bytes policy; /* the policy of modules (common/policy.h); empty: none */
 	/* of its simple token (authstore/simpletoken.h), or 0 */
 	uint64_t login_index;

@@ -50,6 +50,8 @@ LOGOP(LOGOP_MEMBER_PROMOTE, 44, "member promote", BY_BACKEND, 8, "MemberPromote"
 LOGOP(LOGOP_USER_ALTER, 45, "user alter", BY_BACKEND, 8, "AlterUser", PERMIT_ADMIN, OP_CHANGES_AUTH)
 LOGOP(LOGOP_PASSWORDS_EXPIRED, 46, "passwords expired", BY_AUXILIARY, 8, "PasswordsExpired", PERMIT_INTERNAL, 0)
 LOGOP(LOGOP_ISSUER, 47, "token issuer", BY_AUXILIARY, 8, "TokenIssuer", PERMIT_INTERNAL, 0)
+/* USER_DELETE for a user whom a module can authenticate without the record */
+LOGOP(LOGOP_USER_DELETE_EXTERNAL, 48, "user delete external", BY_BACKEND, 9, "DropExternalUser", PERMIT_ADMIN, OP_CHANGES_AUTH)
 LOGOP(LOGOP_ALARM, 50, "alarm", BY_BACKEND, 8, "Alarm", PERMIT_ADMIN, OP_NOT_IN_BACKUP)
 /* a backend reports it for a client that was permitted to write */
 LOGOP(LOGOP_QUOTA_REACHED, 51, "quota reached", BY_BACKEND, 8, "QuotaReached", PERMIT_IDENTITY, OP_OPEN_IF_PERMISSIVE | OP_NOT_IN_BACKUP)

@@ -43,6 +43,12 @@ typedef struct PermStatement
 	Bytes roles;
 	/* IF [NOT] EXISTS: skip what has been created or removed already */
 	bool if_exists;
+	/*
+	 * A byte for each user, which is 1 if a module can authenticate the user
+	 * without the record, and otherwise 0.  Empty if all are 0.  DROP_USER then
+	 * removes only the record, and GRANT_ROLE(_UNTIL) creates it if need be.
+	 */
+	Bytes external;
 	Bytes phc;		 /* empty: the user can never have a password */
 	int64_t until_s; /* since 1970; 0: no end */
 	uint32_t access; /* bits ACCESS_x to add or remove */
@@ -51,7 +57,8 @@ typedef struct PermStatement
 
 /*
  * What a statement does to one user, one role or one membership.  CREATE USER
- * has a part of the kind GRANT_ROLE for each role of IN ROLE.
+ * has a part of the kind GRANT_ROLE for each role of IN ROLE, and a GRANT has a
+ * part of the kind CREATE_USER for each external user.
  */
 typedef struct PermPart
 {
@@ -59,10 +66,12 @@ typedef struct PermPart
 	PermStatementKind kind;
 	Bytes user; /* empty if the kind names none */
 	Bytes role;
+	bool is_external; /* see PermStatement.external */
 
 	/* private: the names that follow */
 	Cursor users;
 	Cursor roles;
+	Cursor external;
 } PermPart;
 
 struct LogOp;

@@ -153,12 +153,13 @@ assert_maps(const Hba *hba, const HbaRule *rule, const char *system,
 	Buf text;
 	Cursor cur;
 	Bytes user;
+	uint8_t qualifies;
 
 	buf_init(&users, mcx);
 	buf_init(&text, mcx);
 	assert_true(hba_map(hba, rule, bytes_from_cstr(system), &users));
 	cur = cursor_make(buf_bytes(&users));
-	while (cursor_get_bytes(&cur, &user))
+	while (cursor_get_bytes(&cur, &user) && cursor_get_u8(&cur, &qualifies))
 		buf_printf(&text, "%.*s ", (int) user.len, user.data);
 	buf_put_u8(&text, 0);
 	assert_string_equal((char *) text.data, expected);

@@ -85,6 +85,7 @@ work(void)
 	authconfig_note_hooks();
 	next_ms = staleness_probe_work();
 	issuer_setup_work();
+	claimedusers_work();
 	next_ms = clock_earlier(next_ms, keyissue_work());
 	validate_work();
 	if (!tokenqueue_is_empty() || mailbox_has_more(MAILBOX_VALUE_KEYS))

@@ -87,7 +87,7 @@ typedef struct ModuleUser
 	ModuleReport report; /* with the mapped user, roles and is_stored */
 	const char *refusal; /* why the user of a CLAV_OK is refused; or NULL */
 	Bytes subject;		 /* the name before the map */
-	bool is_literal;	 /* see HbaMapping */
+	bool is_literal;	 /* the map has spelled out or qualified the name */
 	Identity identity;	 /* after CLAV_OK; no user if the map gives none */
 } ModuleUser;
 
@@ -109,16 +109,22 @@ extern bool moduleuser_has_work(void);
 
 /*
  * Turn a mapped response into an identity, which borrows from the response and
- * is valid until the next call.  Returns the reason of a refusal, or NULL.
+ * is valid until the next call.  is_qualified: the name belongs to the source
+ * of the response.  Returns the reason of a refusal, or NULL.
  */
 extern const char *moduleuser_resolve(const ModuleReport *response,
-									  const StoreVersion *v,
+									  const StoreVersion *v, bool is_qualified,
 									  Identity *identity);
 /* Does moduleuser_resolve() keep a role of this name? */
 extern bool moduleuser_keeps_role(const StoreVersion *v, Bytes name);
 /* AuthReply.attribution for a user whom this rule has accepted, in mcx. */
 extern Bytes moduleuser_attribution(const ModuleUser *user, const HbaRule *rule,
 									MemContext *mcx);
+
+/* ---- claimedusers.c ---- */
+
+/* Log the stored users that maps claim, after a start and after an import. */
+extern void claimedusers_work(void);
 
 /* ---- externaltoken.c ---- */
 

@@ -1377,6 +1377,7 @@ propose_login(PasswordWork *work)
 		.authenticate.ttl_sec = (uint32_t) guc_auth_token_ttl,
 		.authenticate.is_stored = identity->kind == IDENTITY_TOKEN,
 		.authenticate.roles = identity->roles,
+		.authenticate.is_qualified = identity->is_qualified,
 		.authenticate.method = work->method,
 		.authenticate.expires_s = work->expires_s,
 		.authenticate.issued_ms = clock_realtime_ms(),

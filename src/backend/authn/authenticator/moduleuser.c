@@ -109,20 +109,22 @@ moduleuser_has_work(void)
 
 /*
  * HBA rules, leases and the console know a user by name.
- * So a name belongs either to a stored user or to the user of a module, never
- * to both.  authorize() enforces the same for a user who is added later.
+ * So a module that gives roles may name a stored user only if the name belongs
+ * to the module's source.  authorize() enforces the same for a user who is
+ * added later.
  */
 const char *
 moduleuser_resolve(const ModuleReport *response, const StoreVersion *v,
-				   Identity *identity)
+				   bool is_qualified, Identity *identity)
 {
 	const UserEntry *user = auth_user(v, response->user);
 
 	*identity = (Identity) {
 		.kind = response->is_stored ? IDENTITY_TOKEN : IDENTITY_MODULE,
 		.user = response->user,
-		.cred_rev = user == NULL ? 0 : user->cred_rev,
+		.cred_rev = user != NULL && response->is_stored ? user->cred_rev : 0,
 		.roles = response->is_stored ? BYTES_EMPTY : response->roles,
+		.is_qualified = is_qualified && !response->is_stored,
 	};
 	if (!simpletoken_owner_fits(identity->user, identity->roles))
 		identity->roles = known_roles(v, identity->roles);
@@ -130,7 +132,7 @@ moduleuser_resolve(const ModuleReport *response, const StoreVersion *v,
 		return "no stored user has this name";
 	if (user != NULL && user->attrs.no_login)
 		return "the user is disabled by NOLOGIN";
-	if (!response->is_stored && user != NULL)
+	if (!response->is_stored && !user_admits_module(user, is_qualified))
 		return "the module gives roles of its own, but a stored user has this name";
 	if (!simpletoken_owner_fits(identity->user, identity->roles))
 		return "the name and the roles have more than 1024 bytes together";
@@ -215,7 +217,6 @@ finish(MethodCall *call)
 
 	if (mapping->user.len > 0 && mapping->user.len <= AUTH_MAX_NAME_BYTES)
 		user.report.user = mapping->user;
-	user.is_literal = mapping->is_literal;
 	user.report.roles = mapping->roles;
 	user.report.is_stored &= mapping->roles.len == 0;
 	if (user.report.result == CLAV_OK)
@@ -230,14 +231,23 @@ static const char *
 find_identity(const StoreVersion *v, const HbaMapping *mapping,
 			  ModuleUser *user)
 {
+	HbaNameOwner owner;
+	bool is_qualified;
 	const char *refusal;
 
 	if (mapping->user.len == 0)
 		return "the name is not mapped";
 	if (mapping->user.len > AUTH_MAX_NAME_BYTES)
 		return "the mapped name has more than 1024 bytes";
-	refusal = moduleuser_resolve(&user->report, v, &user->identity);
-	if (refusal == NULL && !mapping->is_literal &&
+	owner = hba_owner_in_force(v, mapping->rule, mapping->user);
+	is_qualified = owner == NAME_OF_RULE && mapping->qualifies;
+	/* a GRANT to a qualified name has spelled out the source and the person */
+	user->is_literal = mapping->is_literal || is_qualified;
+	refusal =
+		moduleuser_resolve(&user->report, v, is_qualified, &user->identity);
+	if (owner != NAME_UNQUALIFIED && !is_qualified)
+		return "the name belongs to a map of another source";
+	if (refusal == NULL && !user->is_literal &&
 		hba_is_reserved_user(v, mapping->rule, mapping->user))
 		return "the rule or its map must name a user with root or clav_snapshot literally";
 	return refusal;

@@ -115,7 +115,6 @@ static void call_next_policy(TokenWork *work);
 static void on_policy(void *arg, const ModuleReport *response);
 static void refuse_user(TokenWork *work, ErrCode error, Bytes rule);
 static bool are_all_kept(Bytes roles);
-static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
 static const char *explain_identity(TokenWork *work,
 									const ExplainRequest *request);
@@ -500,8 +499,7 @@ bind_to_roles(TokenWork *work, const StoreVersion *v)
 {
 	const Identity *identity = &work->reply.identity;
 
-	if (identity->kind != IDENTITY_MODULE &&
-		(hba_uses_roles() || control_hooks_have(MODULE_LIMIT)))
+	if (hba_uses_roles() || control_hooks_have(MODULE_LIMIT))
 		work->reply.auth.roles_digest = sessionauth_roles_digest(v, identity);
 }
 
@@ -570,7 +568,7 @@ accept_module_user(TokenWork *work, const ExternalToken *result)
 	/* a role that was left out may be created later */
 	if (identity.kind == IDENTITY_MODULE &&
 		identity.roles.len != response->roles.len)
-		work->reply.auth.roles_digest = sessionauth_roles_digest(v, &identity);
+		work->reply.auth.role_names_digest = sessionauth_role_names_digest(v);
 	store_unpin();
 	work->has_modules = true;
 	work->recheck_s = response->recheck_s;
@@ -593,7 +591,8 @@ call_next_policy(TokenWork *work)
 			continue;
 		work->module = bytes_from_cstr(mcx_strdup(work->mcx, name));
 		buf_init(&roles, work->mcx);
-		put_roles(identity, &roles);
+		identity_put_roles(store_pin(), identity, &roles);
+		store_unpin();
 		module_send(use,
 					&(ModuleRequest) {
 						.call = MODULE_LIMIT,
@@ -704,29 +703,6 @@ are_all_kept(Bytes roles)
 	return is_kept;
 }
 
-/* Append the roles of a module identity, or of the stored user. */
-static void
-put_roles(const Identity *identity, Buf *roles)
-{
-	const UserEntry *user;
-	Bytes name;
-
-	if (identity->kind == IDENTITY_MODULE)
-	{
-		buf_append(roles, identity->roles.data, identity->roles.len);
-		return;
-	}
-	user = auth_user(store_pin(), identity->user);
-	if (user != NULL)
-	{
-		RoleNameCursor names = user_roles(user);
-
-		while (role_names_next(&names, &name))
-			role_names_add(roles, name);
-	}
-	store_unpin();
-}
-
 /*
  * Send the reply and free the work.  After a reload other rules and modules may
  * decide, so the work begins again.
@@ -775,7 +751,8 @@ explain_identity(TokenWork *work, const ExplainRequest *request)
 		.roles = request->roles,
 	};
 	Identity identity;
-	const char *refusal = moduleuser_resolve(&named, v, &identity);
+	const char *refusal = moduleuser_resolve(
+		&named, v, hba_is_qualified_name(v, request->user), &identity);
 	const HbaRule *rule = NULL;
 	HbaCertificate *certificate = &work->origin.certificate;
 
@@ -826,6 +803,7 @@ lets_connection_in(const StoreVersion *v, const HbaOrigin *origin,
 				   const Identity *identity, const HbaRule *rule)
 {
 	return (hba_is_certificate_rule(rule) || rule->method == HBA_PEER) &&
+		   hba_owner_in_force(v, rule, identity->user) != NAME_OF_OTHER &&
 		   (rule->issuer != NULL ||
 			rule == hba_find_for_identity(v, origin, identity, NULL));
 }

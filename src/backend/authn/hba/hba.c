@@ -30,6 +30,7 @@
 
 /* this layer and below */
 #include "authn/hba/hba.h"
+#include "authn/hba/hba_owner.h"
 #include "authstore/authstore.h"
 #include "common/identity.h"
 #include "common/modulewire.h"
@@ -420,7 +421,10 @@ hba_add_declined(uint32_t declined_by, const HbaRule *rule)
 	return rule_extend_digest(declined_by, &id, sizeof(id));
 }
 
-/* The rule of a module treats administrators specially. */
+/*
+ * The rule of a module treats administrators specially, and FINALIZE UPGRADE
+ * puts the claims of the maps into effect.
+ */
 bool
 hba_names_roles(const Hba *hba)
 {
@@ -431,6 +435,12 @@ hba_names_roles(const Hba *hba)
 			if (hba->rules[i].users[j].kind == USER_ROLE)
 				return true;
 		}
+	}
+	for (const IdentLine *line = NULL;
+		 (line = ident_next(hba->maps, NULL, line)) != NULL;)
+	{
+		if (line->qualifies)
+			return true;
 	}
 	return hba_has_method(hba, HBA_MODULE);
 }
@@ -507,7 +517,11 @@ hba_is_unnamed_administrator(const HbaRule *rule, const HbaUser *user)
 bool
 hba_module_can_yield(const Hba *hba, const HbaRule *rule, const HbaUser *user)
 {
+	const HbaNameOwner owner = hba_name_owner(hba, rule, user);
+
 	Assert(rule->method == HBA_MODULE);
+	if (owner != NAME_UNQUALIFIED)
+		return owner == NAME_OF_RULE;
 	if (!hba_is_unnamed_administrator(rule, user))
 		return rule_can_map_to(hba, rule, user->name);
 	return rule->map != NULL &&

@@ -8,6 +8,8 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/quote.h"
+#include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -48,6 +50,8 @@ static bool identity_has_role(const HbaUser *user, Bytes role);
 static bool rule_decides(const StoreVersion *v, const HbaOrigin *origin,
 						 const HbaRule *rule, Bytes name, Bytes issuer,
 						 Buf *user);
+static bool may_yield(const StoreVersion *v, const HbaRule *rule, Bytes name,
+					  bool qualifies);
 static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 							 const HbaRule *rule, Bytes names, Bytes issuer,
 							 Buf *user);
@@ -106,6 +110,14 @@ hba_install(Bytes text, char *error, size_t error_size)
 	}
 	mcx_destroy(mcx);
 	return false;
+}
+
+/* For a child of the postmaster, which compares two sets of rules and ends. */
+const Hba *
+hba_keep_current(void)
+{
+	current_mcx = NULL;
+	return current;
 }
 
 /* Compare a text with that of the rules in force. */
@@ -267,6 +279,32 @@ hba_check_external_token(const StoreVersion *v, const HbaOrigin *origin,
 			   HBA_TOKEN_NO_CERTIFICATE;
 }
 
+/* There must be rules. */
+HbaNameOwner
+hba_owner_in_force(const StoreVersion *v, const HbaRule *rule, Bytes name)
+{
+	const RoleLookup lookup = {v, &(Identity) {.user = name}};
+	const HbaUser user = user_of(&lookup);
+
+	return hba_name_owner(current, rule, &user);
+}
+
+/* The owner may be a map that no rule uses. */
+bool
+hba_is_qualified_name(const StoreVersion *v, Bytes name)
+{
+	HbaClaim owner;
+
+	return auth_has_qualified_names(v) && hba_find_owner(current, name, &owner);
+}
+
+/* For DROP USER.  A contested name counts too. */
+bool
+hba_is_external_name(const StoreVersion *v, Bytes name)
+{
+	return auth_has_qualified_names(v) && hba_claims_with_roles(current, name);
+}
+
 /* The roles of a module's own user were filtered by hba_mapping.c. */
 bool
 hba_is_reserved_user(const StoreVersion *v, const HbaRule *rule, Bytes name)
@@ -302,7 +340,8 @@ hba_module_method(const StoreVersion *v, const HbaOrigin *origin,
 }
 
 /*
- * May the token be used from this origin?  Without rules it always may.  A
+ * May the token be used from this origin?  Without rules it may, unless a map
+ * has qualified its name.  A
  * token that does not record its login method is judged by the first matching
  * rule alone.
  */
@@ -313,7 +352,7 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 	const HbaRule *rule;
 
 	if (current == NULL)
-		return true;
+		return !identity->is_qualified;
 	rule = hba_find_for_identity(v, origin, identity, NULL);
 	if (rule == NULL || !hba_permits_certificate(v, origin, identity))
 		return false;
@@ -465,12 +504,20 @@ vouches_for(const HbaRule *rule, const StoreVersion *v,
 			const Identity *identity)
 {
 	const uint32_t accepted_by = identity->credential.method.accepted_by;
+	HbaNameOwner owner;
 
-	return (accepted_by & ~LOGIN_IS_LITERAL) ==
-			   hba_mapping_login_id(current, rule, identity->roles) &&
-		   ((accepted_by & LOGIN_IS_LITERAL) != 0 ||
-			!hba_is_reserved_user(v, rule, identity->user)) &&
-		   hba_mapping_can_give(current, rule, identity->roles);
+	if ((accepted_by & ~LOGIN_IS_LITERAL) !=
+			hba_mapping_login_id(current, rule, identity->roles) ||
+		!hba_mapping_can_give(current, rule, identity->roles))
+		return false;
+	/* another source's map may have taken or contested the name since */
+	owner = hba_owner_in_force(v, rule, identity->user);
+	if (owner == NAME_OF_OTHER ||
+		(identity->is_qualified && owner != NAME_OF_RULE))
+		return false;
+	return !hba_is_reserved_user(v, rule, identity->user) ||
+		   ((accepted_by & LOGIN_IS_LITERAL) != 0 &&
+			can_yield(rule, &(RoleLookup) {v, identity}));
 }
 
 /* The user of a connection, or else of a login.  It borrows the lookup. */
@@ -484,6 +531,7 @@ user_of(const RoleLookup *lookup)
 		.credential = lookup->identity->kind == IDENTITY_CN ?
 						  HBA_BY_CONNECTION :
 						  HBA_BY_PASSWORD,
+		.is_unqualified = !auth_has_qualified_names(lookup->v),
 	};
 }
 
@@ -500,23 +548,15 @@ can_yield(const HbaRule *rule, const RoleLookup *lookup)
 		   hba_mapping_can_give(current, rule, lookup->identity->roles);
 }
 
-/*
- * A module identity has its own roles; all other users have their stored ones.
- */
+/* HbaUser.has_role.  A role can also restrict, so the rules see all of them. */
 static bool
 identity_has_role(const HbaUser *user, Bytes role)
 {
 	const RoleLookup *lookup = user->arg;
-	const UserEntry *stored;
 	Buf names = {0};
-	bool has_role;
+	const bool has_role = role_names_contain(
+		identity_roles(lookup->v, lookup->identity, true, &names), role);
 
-	if (lookup->identity->kind == IDENTITY_MODULE)
-		return role_names_contain(role_names_begin(lookup->identity->roles),
-								  role);
-	stored = auth_user(lookup->v, user->name);
-	has_role = stored != NULL &&
-			   role_names_contain(user_roles_now(stored, &names), role);
 	buf_free(&names);
 	return has_role;
 }
@@ -545,6 +585,31 @@ rule_decides(const StoreVersion *v, const HbaOrigin *origin,
 }
 
 /*
+ * May a rule for certificates or peer give a connection this name?  qualifies
+ * is as in hba_map().  The client of a stored user is told only that it has no
+ * user, so the log says why.
+ */
+static bool
+may_yield(const StoreVersion *v, const HbaRule *rule, Bytes name,
+		  bool qualifies)
+{
+	const HbaNameOwner owner = hba_owner_in_force(v, rule, name);
+	MemContext *mcx;
+
+	if (owner == NAME_UNQUALIFIED || (owner == NAME_OF_RULE && qualifies))
+		return true;
+	if (auth_user(v, name) == NULL)
+		return false;
+	mcx = mcx_create(NULL, "message");
+	elog_warning(
+		HBA_FILE
+		" line %d does not accept the user %s: the name belongs to a map of another source",
+		rule->line, quote_text(mcx, name));
+	mcx_destroy(mcx);
+	return false;
+}
+
+/*
  * Append to *user the first user that the rule maps one of the system names to,
  * and that the rule may let in.  Returns false if there is none.  If a search
  * reaches a limit, returns true without a user, so that no later rule is tried.
@@ -563,6 +628,7 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 	{
 		Cursor cur;
 		Bytes name;
+		uint8_t qualifies;
 
 		/* peer uses only OS names, and cert only certificate names */
 		if ((rule->method == HBA_PEER) !=
@@ -571,8 +637,9 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 		mapped.len = 0;
 		is_decided = !hba_map(current, rule, system, &mapped);
 		cur = cursor_make(buf_bytes(&mapped));
-		while (!is_decided && cursor_get_bytes(&cur, &name))
-			is_decided = name.len > 0 &&
+		while (!is_decided && cursor_get_bytes(&cur, &name) &&
+			   cursor_get_u8(&cur, &qualifies))
+			is_decided = name.len > 0 && may_yield(v, rule, name, qualifies) &&
 						 rule_decides(v, origin, rule, name, issuer, user);
 	}
 	buf_free(&mapped);

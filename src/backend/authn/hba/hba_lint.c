@@ -16,6 +16,7 @@
 #include "lib/array.h"
 
 /* this layer and below */
+#include "authn/hba/hba_owner.h"
 #include "rule.h"
 
 /* a set of names; zeros: all names */
@@ -34,6 +35,11 @@ typedef struct NameForms
 } NameForms;
 
 static bool admits_root(const Hba *hba);
+static void warn_of_contested_names(const Hba *hba, Buf *warnings,
+									MemContext *mcx);
+static const char *describe_claim(const HbaClaim *claim, MemContext *mcx);
+static bool find_contest(const Hba *hba, const IdentLine *line,
+						 HbaClaim claims[2], MemContext *mcx);
 static const HbaRule *find_hiding_rule(const Hba *hba, const HbaRule *rule);
 static bool hides(const HbaRule *earlier, const HbaRule *rule);
 static const HbaRule *find_overlap(const Hba *hba, const NameForms *names,
@@ -95,6 +101,7 @@ hba_lint(const Hba *hba, Buf *warnings)
 			continue;
 		buf_put_bytes(warnings, bytes_from_cstr(text));
 	}
+	warn_of_contested_names(hba, warnings, mcx);
 	mcx_destroy(mcx);
 }
 
@@ -130,6 +137,81 @@ admits_root(const Hba *hba)
 			return true;
 	}
 	return false;
+}
+
+/* Warn once for each run of lines of a map whose names are claimed twice. */
+static void
+warn_of_contested_names(const Hba *hba, Buf *warnings, MemContext *mcx)
+{
+	const char *reported = "";
+	HbaClaim claims[2];
+
+	for (const IdentLine *line = NULL;
+		 (line = ident_next(hba->maps, NULL, line)) != NULL;)
+	{
+		if (!line->qualifies || strcmp(line->map, reported) == 0 ||
+			!find_contest(hba, line, claims, mcx))
+			continue;
+		reported = line->map;
+		buf_put_bytes(
+			warnings,
+			bytes_from_cstr(mcx_printf(
+				mcx,
+				IDENT_FILE
+				": %s and %s both claim names of the form %.*s, so these are not qualified and cannot have grants beside the roles of a map: give each source its own prefix",
+				describe_claim(&claims[0], mcx),
+				describe_claim(&claims[1], mcx),
+				(int) size_min(line->target.len, 60), line->target.data)));
+	}
+}
+
+/*
+ * Find the claims of two sources on a name that the line gives.  If the forms
+ * of two lines overlap, then one of the lines has the longer prefix or is
+ * literal, and a name with that prefix and the longer suffix fits both.
+ */
+static bool
+find_contest(const Hba *hba, const IdentLine *line, HbaClaim claims[2],
+			 MemContext *mcx)
+{
+	Buf name = {.mcx = mcx};
+
+	for (const IdentLine *other = NULL;
+		 (other = ident_next(hba->maps, NULL, other)) != NULL;)
+	{
+		if (other != line &&
+			(line->is_literal || other->is_literal || !other->qualifies ||
+			 !bytes_begin_with(line->prefix, other->prefix) ||
+			 !bytes_end_with(other->suffix, line->suffix)))
+			continue;
+		name.len = 0;
+		if (line->is_literal)
+			buf_append(&name, line->target.data, line->target.len);
+		else
+		{
+			buf_append(&name, line->prefix.data, line->prefix.len);
+			buf_append(&name, other->suffix.data, other->suffix.len);
+		}
+		claims[0] = (HbaClaim) {0};
+		(void) hba_next_claim(hba, buf_bytes(&name), &claims[0]);
+		for (claims[1] = claims[0];
+			 hba_next_claim(hba, buf_bytes(&name), &claims[1]);)
+		{
+			if (!hba_has_same_source(claims[0].rule, claims[1].rule))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* Name the map of a claim, and the rule if it has one. */
+static const char *
+describe_claim(const HbaClaim *claim, MemContext *mcx)
+{
+	if (claim->rule == NULL)
+		return mcx_printf(mcx, "the unused map %s", claim->map);
+	return mcx_printf(mcx, "the map %s in " HBA_FILE " line %d", claim->map,
+					  claim->rule->line);
 }
 
 /* If no client reaches the rule of a source, return the rule that hides it. */

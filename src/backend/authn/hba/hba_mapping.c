@@ -135,6 +135,7 @@ map_name(HbaMapping *mapping, bool is_group, Bytes name)
 			Assert(!is_group);
 			mapping->user = mcx_bytes_dup(mapping->mcx, buf_bytes(&target));
 			mapping->is_literal = line->is_literal;
+			mapping->qualifies = line->qualifies;
 		}
 	}
 	buf_free(&target);

@@ -40,6 +40,7 @@ static const char *const plain_kinds[] = {"CN:", "OS:"};
 static bool read_entry(HbaReader *reader, const HbaLine *line,
 					   IdentLine *entry);
 static void read_target(const HbaWord *word, IdentLine *entry);
+static void put_user(Buf *users, Bytes name, bool qualifies);
 static Bytes without(Bytes text, size_t n);
 static size_t kind_length(Bytes kind, Bytes system);
 
@@ -73,7 +74,7 @@ ident_next(const IdentMap *maps, const char *name, const IdentLine *after)
 	for (size_t i = after == NULL ? 0 : (size_t) (after - maps->entries) + 1;
 		 i < maps->n; i++)
 	{
-		if (strcmp(maps->entries[i].map, name) == 0)
+		if (name == NULL || strcmp(maps->entries[i].map, name) == 0)
 			return &maps->entries[i];
 	}
 	return NULL;
@@ -162,7 +163,7 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 	size_t kind_len;
 
 	if (name == NULL && (kind_len = kind_length(BYTES_EMPTY, system)) > 0)
-		buf_put_bytes(users, without(system, kind_len));
+		put_user(users, without(system, kind_len), false);
 	while (name != NULL && result != REGEXP_FAILED &&
 		   (line = ident_next(maps, name, line)) != NULL)
 	{
@@ -171,7 +172,7 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 			continue;
 		result = ident_match(line, without(system, kind_len), &user);
 		if (user.len > 0)
-			buf_put_bytes(users, buf_bytes(&user));
+			put_user(users, buf_bytes(&user), line->qualifies);
 	}
 	buf_free(&user);
 	return result != REGEXP_FAILED;
@@ -258,6 +259,19 @@ read_target(const HbaWord *word, IdentLine *entry)
 		entry->suffix = without(entry->target, i + 2);
 		entry->is_literal = false;
 	}
+	/* substituted text cannot supply the colon */
+	entry->qualifies =
+		!entry->is_role &&
+		bytes_find(entry->is_literal ? entry->target : entry->prefix, ':') !=
+			NULL;
+}
+
+/* Append a result of ident_apply(). */
+static void
+put_user(Buf *users, Bytes name, bool qualifies)
+{
+	buf_put_bytes(users, name);
+	buf_put_u8(users, qualifies);
 }
 
 static Bytes

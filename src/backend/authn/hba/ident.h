@@ -24,15 +24,19 @@ typedef struct IdentLine
 	Bytes target; /* a user, or a role without its plus sign */
 	bool is_role;
 	bool is_literal; /* nothing is substituted in the target */
-	Bytes prefix;	 /* unless is_literal: the target before the first \1, */
-	Bytes suffix;	 /* and after the last one */
+	bool qualifies; /* it gives a user, and spells the name out up to a colon */
+	Bytes prefix;	/* unless is_literal: the target before the first \1, */
+	Bytes suffix;	/* and after the last one */
 } IdentLine;
 
 /* Returns the maps, in mcx; error is set if the text has a mistake. */
 extern const IdentMap *ident_parse(Bytes text, MemContext *mcx, char *error,
 								   size_t error_size);
 
-/* The next line of the map with this name, or NULL.  after: NULL at first. */
+/*
+ * The next line of the map with this name, or NULL.  name: NULL for the lines
+ * of all maps.  after: NULL at first.
+ */
 extern const IdentLine *ident_next(const IdentMap *maps, const char *name,
 								   const IdentLine *after);
 

@@ -325,12 +325,13 @@ fn_pg_has_role(sqlite3_context *context, int n, sqlite3_value **args)
 	const Bytes name = n == 3 ? person_of(v, args[0]) : view->observer.user;
 	const Bytes role = person_of(v, args[n - 2]);
 	const UserEntry *user = auth_user(v, name);
+	Buf names = {0};
 	RoleNameCursor roles;
 
-	if (user != NULL && row_access_user(view, name))
+	if (bytes_equal(name, view->observer.user))
+		roles = identity_roles(v, view->identity, false, &names);
+	else if (user != NULL && row_access_user(view, name))
 		roles = user_roles(user);
-	else if (bytes_equal(name, view->observer.user))
-		roles = role_names_begin(view->identity->roles);
 	else
 		return;
 	sqlite3_result_int(
@@ -338,6 +339,7 @@ fn_pg_has_role(sqlite3_context *context, int n, sqlite3_value **args)
 		role_names_contain(roles, role) ||
 			(role_names_contain(roles, BYTES_LITERAL(AUTH_ROOT_ROLE)) &&
 			 auth_role_is_known(v, role)));
+	buf_free(&names);
 }
 
 void

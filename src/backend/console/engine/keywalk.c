@@ -64,13 +64,11 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
 static RangeSet
 readable_part(const RangeSet *asked, const RowView *view)
 {
-	const Identity *reader = view->identity;
-	const UserEntry *user = auth_user(view->version, reader->user);
 	RangeSet readable = {.mcx = asked->mcx};
 
 	auth_add_permitted(view->version,
-					   user != NULL ? user_roles(user) :
-									  role_names_begin(reader->roles),
+					   identity_roles(view->version, view->identity, false,
+									  &(Buf) {.mcx = asked->mcx}),
 					   PERM_READ, &readable);
 	rangeset_normalize(&readable);
 	return rangeset_intersect(asked, &readable);

@@ -1161,6 +1161,12 @@ server_statement:
 		{ statement_is(p, STATEMENT_COMPACT, "COMPACT"); statement_number(p, @3, $3); }
 	| CHECKPOINT					{ statement_is(p, STATEMENT_CHECKPOINT, "CHECKPOINT"); }
 	| FINALIZE UPGRADE				{ statement_is(p, STATEMENT_FINALIZE_UPGRADE, "FINALIZE UPGRADE"); }
+	| FINALIZE UPGRADE NAME
+		{
+			statement_check_word(p, @3, $3, "force");
+			statement_is(p, STATEMENT_FINALIZE_UPGRADE, "FINALIZE UPGRADE");
+			p->statement->is_forced = true;
+		}
 	| RELOAD						{ statement_is(p, STATEMENT_RELOAD, "RELOAD"); }
 	| ALTER SYSTEM SET setting to setting_value
 		{

@@ -102,7 +102,7 @@ shortage_admit_op(const LogOp *op, size_t entry_bytes)
 		return ERR_NONE;
 	v = store_pin();
 	is_refused = (is_short || alarm_is_on(v, ALARM_NO_SPACE)) &&
-				 auth_is_limited(v, identity, NULL);
+				 auth_is_limited(v, identity);
 	store_unpin();
 	if (!is_refused)
 		return ERR_NONE;

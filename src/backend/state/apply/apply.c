@@ -646,8 +646,9 @@ apply_login(ApplyState *apply, const Entry *entry)
 		return ERR_AUTH_NOT_ENABLED;
 	if (op->authenticate.is_stored ?
 			!user_accepts_revision(user, op->authenticate.cred_rev) :
-			user != NULL || !simpletoken_owner_fits(op->authenticate.user,
-													op->authenticate.roles))
+			!user_admits_module(user, op->authenticate.is_qualified) ||
+				!simpletoken_owner_fits(op->authenticate.user,
+										op->authenticate.roles))
 		return ERR_AUTH_FAILED;
 	simpletoken_add(&change, op, entry->index <= apply->replay_index);
 	return ERR_NONE;
@@ -795,6 +796,11 @@ apply_format(ApplyState *apply, const FormatOp *op)
 		return error;
 	Assert(error == ERR_NONE && apply->draft->format == dataformat_newest());
 	persist_state(apply, STATE_FORMAT, BYTES_EMPTY);
+	/* names may have become qualified, so all credentials are checked again */
+	apply->draft->auth_revision++;
+	persist_auth(apply, apply->draft);
+	apply->has_changed_auth = true;
+	valuecipher_note_revocation();
 	return ERR_NONE;
 }
 

@@ -22,8 +22,7 @@ owners_check_bytes(const StoreVersion *v, const Identity *writer,
 				   const LogOp *op, TightestLimit *tightest)
 {
 	*tightest = (TightestLimit) {.left_bytes = INT64_MAX};
-	if (unlikely(v->prefix_limits.nitems > 0) &&
-		auth_is_limited(v, writer, NULL))
+	if (unlikely(v->prefix_limits.nitems > 0) && auth_is_limited(v, writer))
 		*tightest = prefixlimit_tightest(v, op);
 	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
 }
@@ -36,7 +35,7 @@ owners_check_lease(const StoreVersion *v, const LogOp *op)
 
 	if (op->lease.max_owned > 0 && owner != NULL &&
 		owner->nleases >= op->lease.max_owned &&
-		auth_is_limited(v, &op->identity, NULL))
+		auth_is_limited(v, &op->identity))
 		return ERR_LEASE_LIMIT;
 	return lease_exists(v, op->lease.id) ? ERR_LEASE_EXIST : ERR_NONE;
 }

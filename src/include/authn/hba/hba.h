@@ -144,6 +144,7 @@ typedef struct HbaUser
 	HbaCredential credential;
 	/* the trusted CA, if a certificate identifies the user; otherwise empty */
 	Bytes issuer;
+	bool is_unqualified; /* whatever the maps say, as in data format 8 */
 } HbaUser;
 
 /*
@@ -163,7 +164,8 @@ extern bool hba_search(const Hba *hba, const HbaOrigin *origin,
 
 /*
  * Append a warning (buf_put_bytes()) for each likely mistake in the rules: root
- * cannot log in, one rule hides another, or two sources share user names.
+ * cannot log in, one rule hides another, or two sources share or claim the same
+ * user names.
  */
 extern void hba_lint(const Hba *hba, Buf *warnings);
 
@@ -200,7 +202,7 @@ extern const HbaRule *hba_next_module(const Hba *hba, const HbaRule *after);
 extern bool hba_has_method(const Hba *hba, HbaMethod method);
 /* The first rule with the option clientcert; NULL: there is none. */
 extern const HbaRule *hba_first_clientcert(const Hba *hba);
-/* Can the roles of a user make a difference to any rule? */
+/* Can roles or the data format make a difference to any rule? */
 extern bool hba_names_roles(const Hba *hba);
 /* Does a USER column have this +role? */
 extern bool hba_names_role(const Hba *hba, Bytes role);
@@ -235,8 +237,9 @@ extern bool hba_is_unnamed_administrator(const HbaRule *rule,
 
 /*
  * Can the module of this rule authenticate anybody as this stored user?  False
- * if its map cannot produce the name, or if the user is an administrator whom
- * neither the rule nor the map names.
+ * if its map cannot produce the name, if the name belongs to another source, or
+ * if the user is an unqualified administrator whom neither the rule nor the map
+ * names.
  */
 extern bool hba_module_can_yield(const Hba *hba, const HbaRule *rule,
 								 const HbaUser *user);
@@ -269,7 +272,8 @@ extern bool hba_rule_fits_user(const HbaRule *rule, const HbaUser *user);
 extern Bytes hba_only_user(const HbaRule *rule);
 
 /*
- * Add the users that a name is mapped to, as buf_put_bytes() writes them.
+ * Add the users that a name is mapped to, as buf_put_bytes() writes them.  A
+ * byte follows each, which is 1 if its line spells it out up to a colon.
  * system is a name with its kind before it: "CN:alice", "DNS:host.example",
  * "URI:spiffe://x", "email:a@b", "OS:alice".  Without a map, a CN and a user of
  * the operating system are themselves.  Returns false if a regular expression

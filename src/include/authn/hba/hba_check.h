@@ -15,6 +15,7 @@
 #include <stdbool.h>
 
 #include "authn/hba/hba.h"
+#include "authn/hba/hba_owner.h"
 #include "common/identity.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
@@ -33,6 +34,9 @@ extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps,
  * the functions below.
  */
 extern bool hba_install(Bytes text, char *error, size_t error_size);
+
+/* Return the rules in force, and keep hba_install() from ever freeing them. */
+extern const Hba *hba_keep_current(void);
 
 /* Would hba_install() of this text change nothing? */
 extern bool hba_is_installed(Bytes text);
@@ -61,7 +65,7 @@ extern const HbaModule *hba_hook_module(uint32_t i);
 
 /*
  * The first rule behind `after` for this identity and origin; see hba_find().
- * The roles are those of a module identity, or of the stored user.  The
+ * The roles are those of identity_roles().  The
  * credential is the connection for IDENTITY_CN, and otherwise a password.
  */
 extern const HbaRule *hba_find_for_identity(const StoreVersion *v,
@@ -113,6 +117,19 @@ extern HbaTokenResult hba_check_external_token(const StoreVersion *v,
 											   const Identity *identity,
 											   const HbaRule *rule);
 
+/* hba_name_owner() for the rules and the data format in force. */
+extern HbaNameOwner hba_owner_in_force(const StoreVersion *v,
+									   const HbaRule *rule, Bytes name);
+
+/* Is the name qualified, by the rules and the data format in force? */
+extern bool hba_is_qualified_name(const StoreVersion *v, Bytes name);
+
+/*
+ * Could a module authenticate a client of this name if it were not stored?
+ * This is known only for the names that a map claims; see hba_owner.h.
+ */
+extern bool hba_is_external_name(const StoreVersion *v, Bytes name);
+
 /* hba_is_unnamed_administrator() for a name, with its stored roles. */
 extern bool hba_is_reserved_user(const StoreVersion *v, const HbaRule *rule,
 								 Bytes name);
@@ -147,7 +164,7 @@ extern bool hba_module_can_give(Bytes role);
 /* Does any rule have this method? */
 extern bool hba_uses_method(HbaMethod method);
 
-/* Can a change of roles change which rule decides? */
+/* Can a change of roles, or of the data format, change which rule decides? */
 extern bool hba_uses_roles(void);
 
 #endif /* AUTHN_HBA_HBA_CHECK_H */

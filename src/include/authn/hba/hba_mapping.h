@@ -25,6 +25,7 @@ typedef struct HbaMapping
 	/* the result, after the last step */
 	Bytes user;		 /* empty: the map refuses the client */
 	bool is_literal; /* a line of the map spells out that name */
+	bool qualifies;	 /* that line spells it out at least up to a colon */
 	Bytes roles;	 /* role_names_add() */
 
 	/* private */
