@@ -7,7 +7,7 @@ import struct
 
 import claviger
 
-FORMAT = 8
+FORMAT = 9
 HELLO_RESULTS = [
     'accepted',
     'other format',

@@ -1,9 +1,17 @@
 """Members that play the two releases of an upgrade.
 
-Upgradable plays the next release with this build, which then pretends to have
-one more data format (src/common/dataformat.c).
+    cluster = Cluster(3, releases.ARGS, kind=releases.RealIfLong).start()
+    cluster[0].switch(releases.NEWEST)
+
+The members start with the previous release.  Upgradable simulates it with this
+build, which then supports only the previous data format
+(src/common/dataformat.c).  RealUpgradable runs the programs and modules of the
+real release, which it builds from the history.  RealIfLong is the second kind
+with LONG=1, and otherwise the first.
 """
 
+import fcntl
+import functools
 import os
 import re
 import subprocess
@@ -13,25 +21,73 @@ import claviger
 
 OLD, NEWEST = 8, 9
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
-# release 2.0.0
-PREVIOUS_COMMIT = 'b8801ebefdebd1ba99d4bf6978e032e51e591800'
+PREVIOUS_RELEASE = '3.0.0'
+PREVIOUS_COMMIT = 'c369c8958270300428a8fc3522085d6dfe9436b2'
+
+
+def _extract_previous(directory, *paths):
+    """Returns False if this tree has no history."""
+    archive = subprocess.run(
+        ['git', '-C', claviger.TOP, 'archive', PREVIOUS_COMMIT, *paths],
+        stdout=subprocess.PIPE,
+    )
+    if archive.returncode != 0:
+        return False
+    subprocess.run(
+        ['tar', '-x', '-C', directory], input=archive.stdout, check=True
+    )
+    return True
 
 
 def previous_chart(tap):
     """The directory of the previous release's Helm chart, from the history.
     Skips a check and returns None if there is no history."""
     top = tempfile.mkdtemp(prefix='chart-', dir=claviger.TMP)
-    done = subprocess.run(
-        'git -C %s archive %s contrib/helm | tar -x'
-        % (claviger.TOP, PREVIOUS_COMMIT),
-        shell=True,
-        cwd=top,
-    )
     return (
         top + '/contrib/helm/claviger'
-        if tap.requires(done.returncode == 0, 'this tree has no history')
+        if tap.requires(
+            _extract_previous(top, 'contrib/helm'), 'this tree has no history'
+        )
         else None
     )
+
+
+@functools.cache
+def previous_bindir():
+    """The directory of the previous release's programs.
+
+    The first test that asks builds them and their modules, which takes
+    minutes.  They are kept below the build directory for later tests.
+    """
+    top = os.path.join(claviger.BUILDDIR, 'release-' + PREVIOUS_RELEASE)
+    # An enclosing make must not select another flavour, and the build must not
+    # take its commit from the enclosing repository.
+    env = {
+        'PATH': os.environ['PATH'],
+        'HOME': os.path.expanduser('~'),
+        'GIT_CEILING_DIRECTORIES': os.path.realpath(claviger.BUILDDIR),
+    }
+    with open(top + '.lock', 'w') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.exists(top):
+            new = tempfile.mkdtemp(prefix='release-', dir=claviger.BUILDDIR)
+            if not _extract_previous(new):
+                os.rmdir(new)
+                raise RuntimeError(
+                    'the history of this tree lacks release ' + PREVIOUS_RELEASE
+                )
+            os.rename(new, top)
+        jobs = '-j%d' % len(os.sched_getaffinity(0))
+        made = subprocess.run(
+            ['make', '-s', jobs, '-C', top, 'all', 'contrib'],
+            env=env,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+    if made.returncode != 0:
+        raise RuntimeError('could not build %s:\n%s' % (top, made.stdout))
+    return os.path.join(top, 'build', 'bin')
 
 
 def injections(newest):
@@ -49,18 +105,32 @@ class Upgradable(claviger.Server):
 
     newest = OLD
 
-    def __init__(self, args, env, **options):
+    def __init__(self, args, env, points=(), **options):
         points = [
             claviger.HOLD,
             ('format-before-marker', 'kill'),
             ('format-after-marker', 'kill'),
+            *points,
         ]
-        super().__init__(args, env, console=True, points=points, **options)
+        super().__init__(
+            args, env, points=points, **options | {'console': True}
+        )
 
     def launch(self):
         points = [self.points.env()['CLAVIGER_INJECT']]
-        self.env['CLAVIGER_INJECT'] = ','.join(points + injections(self.newest))
+        self.env['CLAVIGER_INJECT'] = ','.join(points + self.injections())
         return super().launch()
+
+    def injections(self):
+        return injections(self.newest)
+
+    def program(self, name='claviger'):
+        return claviger.program(name)
+
+    def tool(self, name, *arguments):
+        """Like claviger.tool(), with the release of the next start."""
+        env = dict(os.environ, CLAVIGER_INJECT=','.join(self.injections()))
+        return claviger.run(self.program(name), *arguments, env=env)
 
     def switch(self, newest):
         """Restart with another release."""
@@ -73,6 +143,21 @@ class Upgradable(claviger.Server):
 
     def in_force(self):
         return claviger.metric(self, 'claviger_data_format')
+
+
+class RealUpgradable(Upgradable):
+    """An Upgradable whose old release is the real one."""
+
+    def injections(self):
+        return []
+
+    def program(self, name='claviger'):
+        if self.newest == NEWEST:
+            return super().program(name)
+        return os.path.join(previous_bindir(), name)
+
+
+RealIfLong = RealUpgradable if claviger.LONG else Upgradable
 
 
 def has_newest_feature(member):
