@@ -34,7 +34,7 @@ check_prediction(const LogOp *op, Bytes entry, MemContext *mcx)
 			store_draft(), op, (ReadLimit) {0}, &(Buf) {.mcx = mcx});
 		ApplyResult result;
 
-		(void) prefixlimit_tightest(store_draft(), op);
+		(void) prefixlimit_tightest(store_draft(), &op->identity, op);
 		apply_batch_begin(apply);
 		apply_entry(apply, index, 1, entry, false, &result);
 		apply_batch_end(apply);

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Three members go up to the next release, back, and up again, while etcd's Go
+"""Three members go up from the previous release, back, and up again, while etcd's Go
 client writes to all of them."""
 
 import claviger

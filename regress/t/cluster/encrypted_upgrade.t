@@ -67,6 +67,7 @@ def switch(name, newest=releases.NEWEST):
     run('clav_ctl start -C conf/{0} -l {0}.log'.format(name))
 
 
+SHELL.env['CLAVIGER_INJECT'] = ','.join(releases.injections(releases.OLD))
 run(
     'clav_ctl init -D data -C conf --auth --encrypt keys --cluster '
     + ','.join(

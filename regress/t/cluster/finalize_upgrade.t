@@ -69,9 +69,7 @@ def test_refusals(cluster, m1, m2, m3):
         in urllib.request.urlopen(m3.url + '/metrics').read().decode(),
         'a metric shows the newest format of another member',
     )
-    TAP.ok(
-        not has_newest_feature(m1), 'a feature of the next format is refused'
-    )
+    TAP.ok(not has_newest_feature(m1), 'a new member keeps to the old format')
     for member in m1, m3:
         TAP.equal(
             member.ask(FINALIZE),

@@ -17,7 +17,7 @@ LEASE_LIMIT = 'claviger: the user has too many leases'
 BYTE_LIMIT = claviger.BYTE_LIMIT
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
 DENIED = 'etcdserver: permission denied'
-VERSION_BYTES = 64
+VERSION_BYTES = 60
 QUOTA = 4096000
 
 
@@ -231,7 +231,7 @@ def check_state(member, when):
         (owners, used(member), ann.grant(), ann.put(b'/a/b/')),
         (
             {None: '1', 'ann': '3', 'eve': '3', 'root': '4'},
-            {'/a/': 4068, '/a/b/': 1000},
+            {'/a/': 4000, '/a/b/': 1000},
             LEASE_LIMIT,
             BYTE_LIMIT,
         ),

@@ -60,13 +60,8 @@ def previous_bindir():
     minutes.  They are kept below the build directory for later tests.
     """
     top = os.path.join(claviger.BUILDDIR, 'release-' + PREVIOUS_RELEASE)
-    # An enclosing make must not select another flavour, and the build must not
-    # take its commit from the enclosing repository.
-    env = {
-        'PATH': os.environ['PATH'],
-        'HOME': os.path.expanduser('~'),
-        'GIT_CEILING_DIRECTORIES': os.path.realpath(claviger.BUILDDIR),
-    }
+    # the variables of an enclosing make must not select another flavour
+    env = {'PATH': os.environ['PATH'], 'HOME': os.path.expanduser('~')}
     with open(top + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not os.path.exists(top):
@@ -161,17 +156,19 @@ RealIfLong = RealUpgradable if claviger.LONG else Upgradable
 
 
 def has_newest_feature(member):
-    """Does the member, which must run the next release, accept DISCARD USAGE?
-    That release pretends that it is new."""
-    assert member.newest == NEWEST
-    result = member.ask('DISCARD USAGE')
-    assert (
-        result == []
-        or 'this needs data format %d, and the cluster has format %d'
-        % (NEWEST, OLD)
-        in result
-    ), result
-    return result == []
+    """Does the member count a storage limit as format 9 does, in which a
+    deletion is free?  This writes to the store as root."""
+    key = 'probe/' + os.urandom(8).hex()
+    member.put(key, '')
+    member.delete(key)
+    console = member.console()
+    console.ask("ALTER PREFIX '%s' LIMIT 0" % key)
+    ((used,),) = console.ask(
+        "SELECT used_bytes FROM prefix_limits WHERE prefix = '%s'" % key
+    )
+    console.ask("ALTER PREFIX '%s' LIMIT NONE" % key)
+    console.close()
+    return {60 + len(key): True, 2 * (64 + len(key)): False}[int(used)]
 
 
 def wait_reports(cluster, among=None):

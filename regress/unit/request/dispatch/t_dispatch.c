@@ -195,6 +195,14 @@ own_request_acts_as_somebody(void **state)
 	req = request_create_own(&rpc, &origin, &double_ops, NULL);
 	request_resume(req, request_propose(req, &op, NULL));
 	expect_error(ERR_PERMISSION_DENIED);
+
+	/* nothing is proposed that needs a later format than the one in force */
+	world.answer = (Answer) {0};
+	op.put.key = BYTES_LITERAL("alice/a");
+	world.version.format = logop_format(&op) - 1;
+	req = request_create_own(&rpc, &origin, &double_ops, NULL);
+	request_resume(req, request_propose(req, &op, NULL));
+	expect_error(ERR_NEEDS_FORMAT);
 	sessiontoken_release(origin.auth.token);
 }
 

@@ -15,15 +15,14 @@
 
 /* lib and utils */
 #include "utils/elog.h"
-#include "utils/injection.h"
 
 /* this layer and below */
 #include "common/dataformat.h"
 #include "state/membership/format.h"
 #include "state/snapshot/statekind.h"
 
-#define OLD DATA_FORMAT_NEWEST
-#define NEXT (DATA_FORMAT_NEWEST + 1)
+#define OLD DATA_FORMAT_OLDEST
+#define NEXT DATA_FORMAT_NEWEST
 
 static StoreVersion v;
 
@@ -124,7 +123,6 @@ test_row(void **state)
 	buf_free(&row);
 }
 
-/* Only files are converted, and not the snapshot of another member. */
 static void
 test_old_snapshot_of_a_member(void **state)
 {
@@ -152,8 +150,6 @@ main(void)
 		cmocka_unit_test(test_old_snapshot_of_a_member),
 	};
 
-	setenv("CLAVIGER_INJECT", "next-release=error:1", 1);
-	injection_reload();
 	store_use_populate_thread(false);
 	assert_true(store_create((size_t) 64 * 1024 * 1024));
 	store_attach_writer();

@@ -26,6 +26,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "etcdserverpb.pb-c.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
@@ -1034,9 +1035,9 @@ count_prefix(const StoreVersion *v, Bytes prefix)
 
 		for (; kv != NULL && kv->mod_revision > v->compacted_revision;
 			 kv = kvversion_prev(kv))
-			bytes += prefixsize_of_version(kv);
+			bytes += prefixsize_of_version(v, kv);
 		if (kv != NULL && !kvversion_is_tombstone(kv))
-			bytes += prefixsize_of_version(kv);
+			bytes += prefixsize_of_version(v, kv);
 	}
 	return bytes;
 }
@@ -1348,7 +1349,9 @@ delete_from(const char *key)
 	mvcc_write_end(&w);
 }
 
-/* Compactions end anywhere in a history of many sections, while limits change.
+/*
+ * Compactions end anywhere in a history of many sections, while limits change.
+ * Halfway through, the data format rises.
  */
 static void
 test_limits_with_long_history(void **state)
@@ -1366,7 +1369,9 @@ test_limits_with_long_history(void **state)
 		check_limits(draft);
 		(void) prefixlimit_set(draft, key_bytes((int) rnd(NKEYS)),
 							   (int64_t) rnd(2) - 1);
-		if (rnd(20) == 0)
+		if (round == 75)
+			draft->format = DATA_FORMAT_NEWEST;
+		if (rnd(20) == 0 || round == 75)
 			prefixlimit_recount(draft);
 		for (int i = 0; i < PREFIXLIMIT_SECTION_VERSIONS / 8; i++)
 		{

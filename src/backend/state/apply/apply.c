@@ -801,6 +801,8 @@ apply_format(ApplyState *apply, const FormatOp *op)
 	persist_auth(apply, apply->draft);
 	apply->has_changed_auth = true;
 	valuecipher_note_revocation();
+	/* format 9 has another formula for the size of a prefix */
+	prefixlimit_recount(apply->draft);
 	return ERR_NONE;
 }
 

@@ -23,7 +23,7 @@ owners_check_bytes(const StoreVersion *v, const Identity *writer,
 {
 	*tightest = (TightestLimit) {.left_bytes = INT64_MAX};
 	if (unlikely(v->prefix_limits.nitems > 0) && auth_is_limited(v, writer))
-		*tightest = prefixlimit_tightest(v, op);
+		*tightest = prefixlimit_tightest(v, writer, op);
 	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
 }
 

@@ -40,7 +40,7 @@ static void uncount_sections(PrefixLimit *limit, uint64_t end_section);
 static void uncount_change(StoreVersion *draft, const KvVersion *kv);
 static uint64_t position_after(const VersionLog *log, int64_t revision);
 static uint64_t section_of(const VersionLog *log, const KvVersion *kv);
-static uint64_t obsoleted_by(const KvVersion *kv);
+static uint64_t obsoleted_by(const StoreVersion *v, const KvVersion *kv);
 static void obsolete_add(ObsoleteBytes *obsolete, uint64_t section,
 						 uint64_t bytes);
 static void obsolete_free(const ObsoleteBytes *obsolete);
@@ -55,9 +55,10 @@ prefixlimit_find(const StoreVersion *v, Bytes prefix)
 	return (const PrefixLimit *) cowtree_get(&v->prefix_limits, prefix);
 }
 
-/* Find the limit that leaves the least room after the puts of op. */
+/* Find the limit that leaves the least room after the writer's puts. */
 TightestLimit
-prefixlimit_tightest(const StoreVersion *v, const LogOp *op)
+prefixlimit_tightest(const StoreVersion *v, const Identity *writer,
+					 const LogOp *op)
 {
 	TightestLimit tightest = {.left_bytes = INT64_MAX};
 	LimitSet set; /* too large to clear for each put */
@@ -73,7 +74,7 @@ prefixlimit_tightest(const StoreVersion *v, const LogOp *op)
 		const PrefixLimit *limit = set.limits[i];
 		const uint64_t bytes =
 			atomic_load(&limit->used_bytes) +
-			prefixsize_cost(v, op, cowitem_key(&limit->item));
+			prefixsize_cost(v, writer, op, cowitem_key(&limit->item));
 		const int64_t left_bytes = limit->max_bytes - (int64_t) bytes;
 
 		if (left_bytes < tightest.left_bytes)
@@ -137,9 +138,9 @@ prefixlimit_count_version(StoreVersion *draft, const KvVersion *kv)
 
 	while ((limit = next_limit(draft, kvversion_key(kv), &len)) != NULL)
 	{
-		atomic_fetch_add(&limit->used_bytes, prefixsize_of_version(kv));
+		atomic_fetch_add(&limit->used_bytes, prefixsize_of_version(draft, kv));
 		obsolete_add(&limit->obsolete, (draft->log.end - 1) / SECTION_VERSIONS,
-					 obsoleted_by(kv));
+					 obsoleted_by(draft, kv));
 	}
 }
 
@@ -161,7 +162,7 @@ prefixlimit_count_compaction(StoreVersion *draft)
 		uncount_change(draft, vlog_get(log, i));
 }
 
-/* Count everything, after loading the keys. */
+/* Count everything, after loading the keys or raising the data format. */
 void
 prefixlimit_recount(StoreVersion *draft)
 {
@@ -232,13 +233,13 @@ count_all(const StoreVersion *draft, PrefixLimit *limit)
 		for (; kv != NULL && kv->mod_revision > draft->compacted_revision;
 			 kv = kvversion_prev(kv))
 		{
-			bytes += prefixsize_of_version(kv);
-			if (obsoleted_by(kv) > 0)
+			bytes += prefixsize_of_version(draft, kv);
+			if (obsoleted_by(draft, kv) > 0)
 				obsolete_add(&limit->obsolete, section_of(&draft->log, kv),
-							 obsoleted_by(kv));
+							 obsoleted_by(draft, kv));
 		}
 		if (kv != NULL && !kvversion_is_tombstone(kv))
-			bytes += prefixsize_of_version(kv);
+			bytes += prefixsize_of_version(draft, kv);
 	}
 	atomic_store(&limit->used_bytes, bytes);
 }
@@ -264,7 +265,7 @@ uncount_sections(PrefixLimit *limit, uint64_t end_section)
 static void
 uncount_change(StoreVersion *draft, const KvVersion *kv)
 {
-	const uint64_t bytes = obsoleted_by(kv);
+	const uint64_t bytes = obsoleted_by(draft, kv);
 	PrefixLimit *limit;
 	size_t len = 0;
 
@@ -313,13 +314,14 @@ section_of(const VersionLog *log, const KvVersion *kv)
  * member removes either of them before that compaction.
  */
 static uint64_t
-obsoleted_by(const KvVersion *kv)
+obsoleted_by(const StoreVersion *v, const KvVersion *kv)
 {
 	const KvVersion *replaced = kvversion_prev(kv);
-	uint64_t bytes = kvversion_is_tombstone(kv) ? prefixsize_of_version(kv) : 0;
+	uint64_t bytes =
+		kvversion_is_tombstone(kv) ? prefixsize_of_version(v, kv) : 0;
 
 	if (replaced != NULL && !kvversion_is_tombstone(replaced))
-		bytes += prefixsize_of_version(replaced);
+		bytes += prefixsize_of_version(v, replaced);
 	return bytes;
 }
 

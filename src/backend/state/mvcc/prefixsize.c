@@ -8,16 +8,23 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/author.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixsize.h"
 
-/*
- * What a version counts beside key and value.  Apply decides by this number,
- * so it must not follow sizeof(KvVersion).
- */
-#define VERSION_BYTES 64
+/* From this format on, a prefix is counted like the quota. */
+#define FORMAT_PREFIX_LIKE_QUOTA 9
+ASSERT_FORMAT_IS_NEWEST(FORMAT_PREFIX_LIKE_QUOTA);
+
+/* in format 8, what any version, even a tombstone, adds to key and value */
+#define OLD_VERSION_BYTES 64
+
+/* what a claim reserves for a version beside key and value */
+#define CLAIM_VERSION_BYTES 64
+static_assert(CLAIM_VERSION_BYTES >= KVVERSION_QUOTA_BYTES,
+			  "a claim must cover the quota");
 
 /* a walk over the puts of an operation */
 typedef struct Costing
@@ -25,8 +32,8 @@ typedef struct Costing
 	const StoreVersion *v; /* NULL: any old value may be the longest */
 	Bytes prefix;
 	bool counts_tombstones;
-	bool is_net;	   /* without VERSION_BYTES */
-	size_t name_bytes; /* what each put counts for its author */
+	size_t version_bytes; /* what a version counts beside key and value */
+	size_t name_bytes;	  /* what each put counts for its author */
 } Costing;
 
 static uint64_t op_cost(Costing *costing, const LogOp *op);
@@ -34,23 +41,30 @@ static uint64_t txn_cost(Costing *costing, const TxnOp *txn);
 static uint64_t branch_cost(Costing *costing, const KvOp *ops, uint32_t n);
 static uint64_t put_cost(Costing *costing, const PutOp *put);
 
-/*
- * A tombstone counts like an empty value.
- *
- * XXX The quota counts differently, so limits that add up to less than the
- * quota can still fill it.  That can change only with the next data format; see
- * doc/design/formats.md, "Changes that wait for format 9".
- */
+/* Limits that add up to less than the quota must keep it from filling. */
 uint64_t
-prefixsize_of_version(const KvVersion *kv)
+prefixsize_of_version(const StoreVersion *v, const KvVersion *kv)
 {
-	return VERSION_BYTES + kvversion_key(kv).len + kv->value_len;
+	if (v->format < FORMAT_PREFIX_LIKE_QUOTA)
+		return OLD_VERSION_BYTES + kvversion_key(kv).len + kv->value_len;
+	return author_version_quota_bytes(kv);
 }
 
+/* This must predict prefixsize_of_version() for each put. */
 uint64_t
-prefixsize_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
+prefixsize_cost(const StoreVersion *v, const Identity *writer, const LogOp *op,
+				Bytes prefix)
 {
-	return op_cost(&(Costing) {.v = v, .prefix = prefix}, op);
+	Costing costing = {
+		.v = v, .prefix = prefix, .version_bytes = OLD_VERSION_BYTES};
+
+	if (v->format >= FORMAT_PREFIX_LIKE_QUOTA)
+	{
+		costing.version_bytes = KVVERSION_QUOTA_BYTES;
+		costing.name_bytes =
+			author_name_quota_bytes(attribution_make(writer, 0).user);
+	}
+	return op_cost(&costing, op);
 }
 
 /*
@@ -61,6 +75,7 @@ prefixsize_claim(const StoreVersion *v, const LogOp *op, Bytes author)
 {
 	Costing costing = {.v = v,
 					   .counts_tombstones = true,
+					   .version_bytes = CLAIM_VERSION_BYTES,
 					   .name_bytes = author_name_quota_bytes(author)};
 
 	if (op->kind == LOGOP_LEASE_GRANT)
@@ -73,7 +88,7 @@ uint64_t
 prefixsize_net_bytes(const StoreVersion *v, const LogOp *op)
 {
 	Assert(v != NULL);
-	return op_cost(&(Costing) {.v = v, .is_net = true}, op);
+	return op_cost(&(Costing) {.v = v}, op);
 }
 
 static uint64_t
@@ -112,7 +127,7 @@ branch_cost(Costing *costing, const KvOp *ops, uint32_t n)
 static uint64_t
 put_cost(Costing *costing, const PutOp *put)
 {
-	uint64_t bare = (costing->is_net ? 0 : VERSION_BYTES) + put->key.len;
+	uint64_t bare = costing->version_bytes + put->key.len;
 	uint64_t value_bytes = put->value.len;
 	const KvVersion *old;
 

@@ -50,6 +50,7 @@ typedef struct TightestLimit
 
 extern const PrefixLimit *prefixlimit_find(const StoreVersion *v, Bytes prefix);
 extern TightestLimit prefixlimit_tightest(const StoreVersion *v,
+										  const Identity *writer,
 										  const LogOp *op);
 
 /* ---- Thread: apply ---- */

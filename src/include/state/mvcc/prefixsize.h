@@ -15,15 +15,16 @@
 #include "state/mvcc/kvversion.h"
 #include "storage/cow/store.h"
 
-/* What one version adds to the size of a prefix. */
-extern uint64_t prefixsize_of_version(const KvVersion *kv);
+/* What one version adds to the size of a prefix, in the data format of v. */
+extern uint64_t prefixsize_of_version(const StoreVersion *v,
+									  const KvVersion *kv);
 
 /*
- * The bytes that the puts of an operation would add under a prefix.  Of a
- * transaction, the larger branch counts.
+ * The bytes that the puts of an operation would add under a prefix, if the
+ * writer made them.  Of a transaction, the larger branch counts.
  */
-extern uint64_t prefixsize_cost(const StoreVersion *v, const LogOp *op,
-								Bytes prefix);
+extern uint64_t prefixsize_cost(const StoreVersion *v, const Identity *writer,
+								const LogOp *op, Bytes prefix);
 
 /*
  * The room that an operation needs, with a tombstone for each put.  If v is
