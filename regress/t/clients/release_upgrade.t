@@ -1,18 +1,18 @@
 #!/usr/bin/python3
 # check-long: only
-"""A cluster is upgraded to the next release, downgraded, upgraded again and
-finalized.
+"""A cluster of the real previous release is upgraded to this build, downgraded,
+upgraded again and finalized.
 
 It has 200 users and 100 roles.  Meanwhile etcd's Go client writes to all
 members, and etcdctl watches a key and renews a lease.  rolling_upgrade.t takes
-the same steps in CI, with fewer checks.
+the same steps in CI, with a simulated release and fewer checks.
 """
 import itertools
 
 import claviger
 from claviger import ROOT_PASSWORD, Cluster
 from claviger.auth.access import BAD_TOKEN, DENIED, outcome
-from claviger.server import releases
+from claviger.server import catchup, releases
 from claviger.workload import goclient
 
 import etcdctl
@@ -85,6 +85,12 @@ def switch(member, release):
         access_problems(),
         step + ': tokens and revocations are valid at all members',
     )
+    revision = min(other.range('k0').header.revision for other in cluster)
+    hashes = {
+        other.call('Maintenance/HashKV', revision=revision).hash
+        for other in cluster
+    }
+    TAP.equal(len(hashes), 1, step + ': the members have the same keys')
 
 
 def kill_leader():
@@ -153,13 +159,18 @@ cluster = Cluster(
     releases.ARGS
     + ['--snapshot-catchup-entries=100', '--corrupt-check-time=2s'],
     peer_tls=True,
-    kind=releases.Upgradable,
+    kind=releases.RealUpgradable,
 ).start()
 cluster.enable_auth()
 TAP.equal(
     cluster[0].ask('SELECT newest_format FROM members WHERE is_this'),
     [[str(OLD)]],
     'the cluster runs the old release',
+)
+TAP.contains(
+    cluster[0].tool('claviger', '--version')[1],
+    releases.PREVIOUS_COMMIT[:7],
+    'the old release was built from its own commit',
 )
 add_teams()
 first_token = cluster[0].login('b0', 'b')
@@ -212,6 +223,7 @@ TAP.equal(
     [(NEW, NEW)] * 3,
     'all members have the new format',
 )
+TAP.ok(catchup.are_equal(cluster), 'the members have the same state')
 TAP.is_empty(
     load.lost_or_repeated(lambda key: m1.get(key).decode()),
     'none of %d puts is lost or applied twice' % sum(map(len, load.results)),
