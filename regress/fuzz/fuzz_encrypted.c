@@ -38,10 +38,9 @@ static bool
 read_snapshot(Bytes file)
 {
 	Buf database = {0};
-	HeaderCheck check;
 	DataKey key;
 	bool is_accepted =
-		snapcipher_decrypt(file, &key, &database, &check, error, sizeof(error));
+		snapcipher_decrypt(file, &key, &database, error, sizeof(error));
 
 	if (is_accepted && !bytes_equal(buf_bytes(&database), DATABASE))
 		abort();

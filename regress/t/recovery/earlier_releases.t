@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""This build restores the snapshots of earlier releases with everything in
-them, and still has their names (doc/upgrade.md).  It uses their directories and
-archives if it runs their format, and otherwise refuses them unchanged.
+"""This build uses the snapshots, directories and archives of an earlier release
+with everything in them, and still has its names (doc/upgrade.md).  If it does
+not run the release's format, it refuses these files unchanged.
 
     earlier_releases.t --record [DIRECTORY]
 
@@ -20,11 +20,11 @@ The file of a release has:
         NAME.db     plain and encrypted: the end of that history; trial: a copy that follows etcd, in permissive mode
         NAME.json   what the release itself showed after it had restored the file and finalized the upgrade
 
-Release 2.0.0 has also written these snapshots:
-    inherited-6, inherited-7    of a directory of release 1.0, in two formats and after add_rare_state().  The first
-                                revisions have no author, and ann's old password has no credential revision.
-    encrypted-without-mac       recovered from a backup of release 1.1
-    ../role-limits.db           with the limits that test_role_limits() describes
+The snapshots converted-*.db of release 3.0.0 come from stores that it converted
+from release 2.0.  They have what it never writes itself: revisions without an
+author, unconfirmed times, and limits of roles in the history of permissions.
+
+The file of release 2.0.0 has only what is needed to show that it is refused.
 """
 import hashlib
 import json
@@ -32,7 +32,6 @@ import os
 import pathlib
 import re
 import shutil
-import struct
 import subprocess
 import sys
 import tempfile
@@ -40,20 +39,12 @@ import time
 
 import claviger
 from claviger import ROOT_PASSWORD, Cluster, tool, write
-from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
+from claviger.auth.access import BAD_LOGIN, DENIED, outcome
 from claviger.client import web
 from claviger.server import releases
 from claviger.storage import archives, encryption, logfiles
 
 TAP = claviger.Tap()
-# Only a major release may remove a name, and CHANGELOG lists it.
-REMOVED_NAMES = {
-    'setting snapshot_min_rate',
-    'column role_limits.role text',
-    'column role_limits.prefix text',
-    'column role_limits.max_bytes bigint',
-    'column role_limits.used_bytes bigint',
-}
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
 KINDS = ('plain', 'encrypted')
 TABLES = (
@@ -66,11 +57,8 @@ TABLES = (
     'prefix_limits',
     'users',
 )
-LIMITS_QUERY = (
-    'SELECT prefix, max_bytes, used_bytes FROM prefix_limits ORDER BY 1'
-)
 MORE_TABLES = ('leases', 'permission_history', 'roles')
-REMEDY = 'which is older than this release supports; save a snapshot with release 2.0, and restore it with clav_restore'
+REMEDY = 'is older than this release supports; convert it by restoring a snapshot with clav_restore of release 3.0'
 CENTURY = 100 * 365 * 86400
 # Tokens of a module.  The fingerprint of the last one covers only the part
 # before the dot.
@@ -279,13 +267,17 @@ def record_trial(snapshots):
     member.stop()
 
 
-def record_restored(snapshot):
-    member, output = restore(snapshot)
+def finalize(member):
     member.cluster.wait(
         lambda: member.ask('SELECT 1 FROM members WHERE newest_format > 0'),
         'the release of the member',
     )
     member.console().ask('FINALIZE UPGRADE')
+
+
+def record_restored(snapshot):
+    member, output = restore(snapshot)
+    finalize(member)
     queries = table_queries(member, TABLES + MORE_TABLES) + [
         "SELECT username, access, keys, first_used, last_used, known_since FROM usage WHERE username <> 'root' ORDER BY 1, 2, 3",
         'SELECT revision, compacted_revision, keys FROM storage',
@@ -312,9 +304,7 @@ def record_restored(snapshot):
 
 
 def warnings(output):
-    return re.findall(
-        'could not verify the part|before the switch from etcd|omitted', output
-    )
+    return re.findall('before the switch from etcd|omitted', output)
 
 
 def record_server(place):
@@ -373,7 +363,7 @@ def record(top):
 
 
 def check_state(member, place, name):
-    rows = with_prefix_limits(json.loads((place / 'rows.json').read_text()))
+    rows = json.loads((place / 'rows.json').read_text())
     TAP.equal(
         {query: member.ask(query) for query in rows},
         rows,
@@ -422,15 +412,6 @@ def test_directory(place, name):
 
 def test_snapshot(snapshot, name):
     recorded = json.loads(snapshot.with_suffix('.json').read_text())
-    if snapshot.name.startswith('inherited'):
-        expect_new_revision(recorded['dump'])
-    limits = expect_prefix_limits(recorded)
-    summary = recorded['dump'][0]['snapshot']
-    for record in recorded['dump']:
-        if summary['format'] == 6 and record.get('table') == 'lease':
-            record['since_revision'] = summary['revision']
-    if summary['format'] < 8:
-        expect_unconfirmed_times(recorded)
     TAP.equal(
         dump(snapshot),
         recorded['dump'],
@@ -441,13 +422,6 @@ def test_snapshot(snapshot, name):
         warnings(output),
         recorded['warnings'],
         name + ': clav_restore gives the same warnings',
-    )
-    TAP.equal(
-        dict(
-            re.findall(r'prefix "(.*)" now has a limit of (\d+) bytes', output)
-        ),
-        {prefix: str(n) for prefix, n in limits.items()},
-        name + ': clav_restore reports the limits that it has converted',
     )
     seen = observe(member, recorded['queries'])
     TAP.is_empty(
@@ -460,12 +434,10 @@ def test_snapshot(snapshot, name):
     )
     TAP.equal(
         claviger.metric(member, 'claviger_data_format'),
-        releases.OLD,
-        name + ': the server runs the format of this release',
+        recorded['dump'][0]['snapshot']['format'],
+        name + ': the server keeps the format of the snapshot',
     )
-    if snapshot.name.startswith('inherited'):
-        check_old_password(member, name)
-    elif snapshot.stem in KINDS:
+    if snapshot.stem in KINDS:
         member.put('/app/b', 'spoilt')
         _, text = tool(
             'clav_restore',
@@ -483,6 +455,12 @@ def test_snapshot(snapshot, name):
             name + ': clav_restore --prefix restores a key',
             text,
         )
+    finalize(member)
+    TAP.equal(
+        claviger.metric(member.restart(), 'claviger_data_format'),
+        releases.NEWEST,
+        name + ': the server starts again after FINALIZE UPGRADE',
+    )
     member.stop()
     status, text = tool(
         'clav_check', '-D', member.data, *key_options(place_of(snapshot))
@@ -490,162 +468,15 @@ def test_snapshot(snapshot, name):
     TAP.ok(status == 0, name + ': the restored directory is valid', text)
 
 
-def with_prefix_limits(results):
-    """Replace the query of role_limits by one of prefix_limits, which has the
-    largest limit of each prefix."""
-    for query in [query for query in results if 'FROM role_limits' in query]:
-        rows = sorted(results.pop(query), key=lambda row: int(row[2]))
-        results[LIMITS_QUERY] = sorted(
-            {row[1]: row[1:] for row in rows}.values()
-        )
-    return results
-
-
-def expect_prefix_limits(recorded):
-    """The limits of roles become records of their own.  Returns them by prefix."""
-    records, limits = recorded['dump'], {}
-    for limit in [
-        limit for record in records for limit in record.pop('limits', [])
-    ]:
-        limits[limit['prefix']] = max(
-            limit['max_bytes'], limits.get(limit['prefix'], 0)
-        )
-    end = (
-        max(
-            i
-            for i, record in enumerate(records)
-            if record.get('table') == 'auth'
-        )
-        + 1
-    )
-    records[end:end] = [
-        dict(table='auth', name='prefixLimit', prefix=prefix, max_bytes=n)
-        for prefix, n in sorted(limits.items())
-    ]
-    with_prefix_limits(recorded['seen'])
-    recorded['queries'].append(LIMITS_QUERY)
-    return limits
-
-
-def expect_unconfirmed_times(recorded):
-    """All times become unconfirmed that precede the first one to which release
-    2.0 would restore."""
-    plans = [
-        query
-        for query in recorded['queries']
-        if query.startswith('EXPLAIN RESTORE')
-    ]
-    trusted = [
-        int(by_revision.split()[-1])
-        for by_revision, by_time in zip(plans[::2], plans[1::2])
-        if recorded['seen'][by_time] != '55000'
-    ]
-    for record in recorded['dump']:
-        if 'time_ms' in record and all(
-            record['mod_revision'] < revision for revision in trusted
-        ):
-            record['time_unconfirmed'] = True
-
-
-def expect_new_revision(records):
-    """ann's current password gets a new credential revision, and the old one
-    appears in the dump."""
-    (auth,) = (
-        record for record in records if record.get('name') == 'authRevision'
-    )
-    (ann,) = (record for record in records if record.get('name') == 'ann')
-    auth['value'] += 1
-    ann.update(credential_revision=auth['value'], old_password_until=1798643275)
-
-
-def check_old_password(member, name):
-    tokens = [member.login('ann', password) for password in ('ann', 'new')]
-    member.console().ask('ALTER USER ann DISCARD OLD PASSWORD')
-    TAP.equal(
-        [outcome(lambda: member.get('large', token=token)) for token in tokens]
-        + [
-            outcome(lambda: member.login('ann', password))
-            for password in ('ann', 'new')
-        ],
-        [BAD_TOKEN, None, BAD_LOGIN, None],
-        name
-        + ': DISCARD OLD PASSWORD withdraws the retained password and its tokens, and nothing else',
-    )
-
-
-def test_forged(snapshot):
-    """The conversion must not trust ann's record."""
-
-    def start(old, new):
-        forged, path = data.replace(old, new), snapshot.with_name('forged')
-        assert forged != data
-        path.write_bytes(forged + hashlib.sha256(forged).digest())
-        return restore(path)[0]
-
-    def closed(record):
-        """With its checksum, which also covers the length of the name
-        (authstore/record.c)."""
-        return record + struct.pack(
-            '<I', logfiles.crc32c(b'\3\0' + record, 0xFFFFFFFF) ^ 0xFFFFFFFF
-        )
-
-    data, records = (
-        snapshot.read_bytes()[:-32],
-        json.loads(snapshot.with_suffix('.json').read_text())['dump'],
-    )
-    (revision,) = (
-        struct.pack('<Q', record['credential_revision'])
-        for record in records
-        if record.get('name') == 'ann'
-    )
-    rest = re.search(b'(?s)ann..%s.*' % re.escape(revision), data)[0]
-    ann = next(
-        rest[:n] for n in range(500) if rest.startswith(closed(rest[:n]))
-    )
-    member = start(
-        closed(ann),
-        closed(ann.replace(revision, struct.pack('<Q', 2**64 - 2))),
-    )
-    TAP.ok(
-        member.call('Auth/AuthStatus').authRevision < 2**63,
-        'a huge credential revision in a snapshot does not become the auth revision',
-    )
-    member.stop()
-
-
-def test_role_limits(snapshot):
-    """The roles a, b and c have 1000, 3000 and 2000 bytes on /t/.  Role a also
-    has 500 on /t/a/, and 9 on a very long prefix."""
-    member, output = restore(snapshot)
-    TAP.equal(
-        member.ask(LIMITS_QUERY),
-        [['/t/', '3000', '69'], ['/t/a/', '500', '0']],
-        'of several roles with a limit on one prefix, the largest limit is kept',
-    )
-    TAP.equal(
-        (output.count(' had a limit of '), output.count('which is omitted')),
-        (5, 1),
-        'clav_restore lists the limit of each role, and says which one it cannot convert',
-    )
-    member.stop()
-
-
 def test_too_old(place, name):
-    member = new_member(
-        place,
-        '--archive-directory=%s/archive' % place,
-        '--archive-timeout=20ms',
-    )
+    member = new_member(place, '--archive-directory=%s/archive' % place)
     shutil.copytree(place / 'data', member.data)
     target, data, key = (
         os.path.join(member.dir, 'target'),
         ('-D', member.data),
         key_options(place),
     )
-    archive, snapshot = (
-        '--archive',
-        place / 'archive',
-    ), place.parent / 'snapshots' / (place.name + '.db')
+    archive, snapshot = ('--archive', place / 'archive'), place / 'base.db'
     before = encryption.files(member.data), encryption.files(str(place))
     for what, *command in (
         ('the server', 'claviger', *member.command()[1:]),
@@ -663,10 +494,31 @@ def test_too_old(place, name):
             *key,
         ),
         ('clav_logdump --archive', 'clav_logdump', *archive, *key),
+        ('clav_dump', 'clav_dump', snapshot, *key),
+        ('a restore', 'clav_restore', snapshot, '-D', target, *key),
+        (
+            'clav_restore --replace',
+            'clav_restore',
+            snapshot,
+            *data,
+            '--replace',
+            *key,
+        ),
+        *(
+            (
+                'a restore of ' + path.name,
+                'clav_restore',
+                path,
+                '-D',
+                target,
+                *key,
+            )
+            for path in place.glob('without-mac.db')
+        ),
         (
             'a recovery into a directory',
             'clav_restore',
-            place / 'base.db',
+            snapshot,
             *archive,
             '-D',
             target,
@@ -675,7 +527,7 @@ def test_too_old(place, name):
         (
             'a recovery into a file',
             'clav_restore',
-            place / 'base.db',
+            snapshot,
             *archive,
             '--output',
             target,
@@ -689,38 +541,63 @@ def test_too_old(place, name):
             % (name, what),
             text,
         )
-    status, text = tool('clav_archivecleanup', place / 'archive', snapshot)
-    TAP.ok(
-        status == 0 and REMEDY in text,
-        name + ': clav_archivecleanup warns, so that clav_backup continues',
-        text,
-    )
     TAP.ok(
         (encryption.files(member.data), encryption.files(str(place))) == before
         and not os.path.exists(target),
         name + ': no refused command has changed or created a file',
     )
 
-    status, text = tool('clav_restore', snapshot, *data, '--replace', *key)
+
+def test_new_timeline(place, name):
+    """An operator who has converted the data keeps the old backups."""
+    before = encryption.files(str(place))
+    member = new_member(
+        place,
+        '--archive-directory=%s/archive' % place,
+        '--archive-timeout=20ms',
+    )
+    member.start().cluster.enable_auth()
+    base, key = archives.save(member), key_options(place)
+    member.put('k', 'v')
+    archives.wait_archived(member)
+    status, text = tool(
+        'clav_restore',
+        base,
+        '--archive',
+        place / 'archive',
+        '--output',
+        os.path.join(member.dir, 'target'),
+        *key,
+    )
     TAP.ok(
         status == 0,
-        name + ': clav_restore --replace replaces the old directory',
+        name + ': a new timeline beside the old files can be recovered',
         text,
     )
-    member.cluster.token = member.start().login('root', ROOT_PASSWORD)
-    base = archives.save(member)
-    check_state(member, place, name + ', replaced')
-    archives.wait_archived(member)
+    store = archives.directory(member)
+    shutil.copy(place / 'base.db', store + '/20200101T000000Z-r1.snap')
+    status, text = claviger.run(
+        claviger.program('clav_backup'),
+        '--reserve=0',
+        '--archive=%s/archive' % place,
+        store,
+        env=dict(
+            os.environ,
+            ETCDCTL_ENDPOINTS=member.url,
+            ETCDCTL_USER='root',
+            ETCDCTL_PASSWORD=ROOT_PASSWORD,
+        ),
+    )
     member.stop()
-    status, text = tool(
-        'clav_restore', base, *archive, '--output', target, *key
+    TAP.ok(
+        status == 0 and REMEDY in text and 'removed' in text,
+        name
+        + ': clav_backup warns of an old snapshot, and cleans the new timeline',
+        text,
     )
     TAP.ok(
-        status == 0
-        and before[1].items() < encryption.files(str(place)).items(),
-        name
-        + ': a new timeline beside the old files can be recovered, and leaves them unchanged',
-        text,
+        before.items() < encryption.files(str(place)).items(),
+        name + ': the old files of the archive are unchanged',
     )
 
 
@@ -732,9 +609,7 @@ def test_names(top, name):
     member.start().cluster.enable_auth()
     member.console().ask(BEFORE_SNAPSHOT)
     TAP.is_empty(
-        set(json.loads((top / 'names.json').read_text()))
-        - set(names(member))
-        - REMOVED_NAMES,
+        set(json.loads((top / 'names.json').read_text())) - set(names(member)),
         name + ': no setting, metric or column has disappeared',
     )
     member.stop()
@@ -745,27 +620,16 @@ def test_release(path, top):
         ['tar', '-xJf', path, '--no-same-owner', '-C', top], check=True
     )
     release = path.name.removesuffix('.tar.xz')
-    test_names(top, release)
-    if release == '2.0.0':
-        test_role_limits(top / 'role-limits.db')
-    for snapshot in sorted(top.glob('snapshots/*.db')):
-        test_snapshot(snapshot, '%s, %s' % (release, snapshot.name))
-        if snapshot.stem == 'inherited-7':
-            test_forged(snapshot)
+    marker = (top / 'plain' / 'data' / 'claviger.version').read_text()
+    tests = test_too_old, test_new_timeline
+    if int(marker.split()[1]) >= releases.OLD:
+        tests = test_backup, test_directory
+        test_names(top, release)
+        for snapshot in sorted(top.glob('snapshots/*.db')):
+            test_snapshot(snapshot, '%s, %s' % (release, snapshot.name))
     for kind in KINDS:
-        name = '%s, %s' % (release, kind)
-        if (
-            int(
-                (top / kind / 'data' / 'claviger.version')
-                .read_text()
-                .split()[1]
-            )
-            < releases.OLD
-        ):
-            test_too_old(top / kind, name)
-        else:
-            test_backup(top / kind, name)
-            test_directory(top / kind, name)
+        for test in tests:
+            test(top / kind, '%s, %s' % (release, kind))
 
 
 if '--record' in sys.argv:

@@ -26,10 +26,10 @@ def test_numbers():
     )
     TAP.ok(
         claviger.wait_until(
-            lambda: 'at most format 7; save a snapshot with release 2.0'
+            lambda: 'at most format 7; convert it by restoring a snapshot'
             in member.log_text()
         ),
-        'the log says how to move the data of release 2.0',
+        'the log says how to convert the data of release 2.0',
         member.log_text(),
     )
     member.stop()
@@ -68,26 +68,6 @@ def test_commands():
         shell.run('etcdctl get --prefix k').split(),
         ['k1', 'v'],
         "the manual's downgrade restores the snapshot",
-    )
-    shell.run(
-        'etcdctl put k3 v\n'
-        + ''.join(document.blocks('upgrade.md', 'Moving a single server'))
-    )
-    TAP.equal(
-        shell.run('etcdctl get --prefix k').split(),
-        ['k1', 'v', 'k3', 'v'],
-        "the manual's move by snapshot keeps the keys",
-    )
-    shell.run(
-        'etcdctl put k4 v\n'
-        + ''.join(
-            document.blocks('upgrade.md', 'Old backups, and the way back')
-        )
-    )
-    TAP.equal(
-        shell.run('etcdctl get --prefix k').split(),
-        ['k1', 'v', 'k3', 'v'],
-        "the manual's way back restores the last snapshot",
     )
     shell.run('clav_ctl stop -D data')
 

@@ -25,7 +25,7 @@ TAP = claviger.Tap()
 GOOD = sample('3.7-full')
 BCRYPT = b'$2a$04$' + b'.' * 53
 PAGE = 16384
-HEADER = struct.pack('<I8Q', 6, 1, *[0] * 7)  # of our own bucket
+HEADER = struct.pack('<I8Q', 8, 1, *[0] * 7)  # of our own bucket
 
 
 def varint(n):
@@ -144,8 +144,8 @@ def test_damage():
             'has format 99, which is newer',
         ),
         (
-            snapshot(claviger={b'\0': struct.pack('<I8Q', 5, *[0] * 8)}),
-            'has format 5, which is older',
+            snapshot(claviger={b'\0': struct.pack('<I8Q', 7, *[0] * 8)}),
+            'has format 7, which is older',
         ),
         (snapshot(claviger={b'\0': HEADER[:-1]}), 'header is malformed'),
         (
@@ -166,7 +166,7 @@ def test_damage():
         ),
         (
             snapshot(claviger={b'\0': HEADER, b'\3u': b''}),
-            'a user is malformed (bucket "claviger")',
+            'the record is not a user (bucket "claviger")',
         ),
         (snapshot(claviger={b'\0': HEADER, b'\16m': b''}), 'out of place'),
         (
@@ -197,7 +197,7 @@ def test_damage():
             new_path(
                 snapshot(
                     claviger={
-                        b'\0': struct.pack('<I8Q', 5, *[0] * 8),
+                        b'\0': struct.pack('<I8Q', 7, *[0] * 8),
                         b'\3u': b'',
                     },
                     **used_by_etcd,
@@ -205,7 +205,7 @@ def test_damage():
             )
         )[0],
         dump(new_path(snapshot(**used_by_etcd)))[0],
-        "etcd's data is imported even if release 1.0 has used it earlier",
+        "etcd's data is imported even if release 2.0 has used it earlier",
     )
     TAP.ok(
         dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)),

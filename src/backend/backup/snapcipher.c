@@ -11,8 +11,7 @@
  *
  * The context of a chunk is the summary and the chunk's number, so chunks
  * cannot be moved, and the file cannot be truncated.  The first chunk has a
- * header MAC (envelope.h) for the whole head, except in some files of older
- * releases (snapconvert.c).
+ * header MAC (envelope.h) for the whole head.
  *
  * etcdctl saves only files whose size modulo 512 is that of the SHA-256.  The
  * hash also lets a backup job without keys check what it has saved.
@@ -24,6 +23,7 @@
 
 /* this layer and below */
 #include "backup/snapcipher.h"
+#include "common/dataformat.h"
 
 #define MAGIC "CLAVSNE1"
 #define SUMMARY_BYTES (8 + 8 * sizeof(uint64_t))
@@ -184,8 +184,8 @@ snapcipher_peek(Bytes file, SnapSummary *summary)
  * trailing SHA-256.  After a failure, out may contain the first chunks.
  */
 bool
-snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, HeaderCheck *check,
-				   char *error, size_t error_size)
+snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
+				   size_t error_size)
 {
 	size_t start = out->len;
 	SnapSummary summary;
@@ -193,6 +193,7 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, HeaderCheck *check,
 	Buf context = {0};
 	Cursor head;
 	Bytes wrapped;
+	HeaderCheck check = HEADER_FORGED;
 	uint64_t n = 0;
 
 	if (!snapcipher_peek(file, &summary) || summary.database_bytes == 0 ||
@@ -216,7 +217,7 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, HeaderCheck *check,
 							out))
 		n++;
 	if (n > 0)
-		*check = envelope_check_header(
+		check = envelope_check_header(
 			&file_key, chunk_context(&context, 0),
 			bytes_make(file.data, HEAD_BYTES),
 			bytes_make(file.data + HEAD_BYTES, CHUNK_BYTES));
@@ -225,7 +226,11 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, HeaderCheck *check,
 	if (out->len - start < summary.database_bytes)
 		return errtext_fail(error, error_size,
 							"chunk %" PRIu64 " is not authentic", n);
-	if (*check == HEADER_FORGED)
+	/* all releases that write format 8 or later add the MAC */
+	if (check == HEADER_UNVERIFIED)
+		return errtext_fail(error, error_size, "its format is %s",
+							dataformat_problem(0));
+	if (check == HEADER_FORGED)
 		return errtext_fail(error, error_size, "its header is not authentic");
 	out->len = start + summary.database_bytes;
 	return true;

@@ -34,7 +34,6 @@
 #include "etcddb.h"
 #include "importauth.h"
 #include "ownbucket.h"
-#include "snapconvert.h"
 #include "state/mvcc/author.h"
 #include "state/snapshot/statekind.h"
 #include "state/snapshot/walk.h"
@@ -44,8 +43,7 @@ typedef struct OwnBucket
 {
 	MemContext *mcx;
 	SnapMeta meta;
-	StoreVersion state;	 /* format 0: there is no such bucket */
-	int64_t horizon_rev; /* see snapconvert_load_record() */
+	StoreVersion state; /* format 0: there is no such bucket */
 	bool etcd_has_run;
 	bool is_ignored; /* too old to read, and a mere leftover in etcd's data */
 } OwnBucket;
@@ -215,16 +213,12 @@ snapfile_load(EtcdDb *source)
 	etcddb_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
 	complete_leases(state, &own);
-	file->unconfirmed_rev =
-		snapconvert_unconfirmed_rev(&own.state, own.horizon_rev);
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
 	{
 		file->meta = own.meta;
 		statekind_copy(state, &own.state, BACKUP_IF_SAME_REVISION);
 	}
-	file->format = state->format;
-	snapconvert_state(state);
 	return file;
 }
 
@@ -254,7 +248,6 @@ snapfile_attribution(const SnapFile *file, int64_t revision)
 
 	if (!attribution_code(&c, &attribution))
 		return (Attribution) {.time_ms = 0};
-	attribution.is_time_unconfirmed |= revision <= file->unconfirmed_rev;
 	return attribution;
 }
 
@@ -340,16 +333,12 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	DataKey *key = mcx_alloc(mcx, sizeof(*key));
 	Buf database = {.mcx = mcx};
 	char error[256];
-	HeaderCheck check;
 	SnapFile *file;
 
 	mcx_on_reset(mcx, wipe_data_key, key);
-	if (!snapcipher_decrypt(contents, key, &database, &check, error,
-							sizeof(error)))
+	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
-	if (check == HEADER_UNVERIFIED)
-		snapconvert_warn_unverified(key, path);
 	file = snapfile_load(etcddb_open(mcx, path, buf_bytes(&database)));
 	etcddb_require(file->source);
 	file->key = key;
@@ -386,6 +375,7 @@ static const char *
 take_own_record(void *arg, Bytes key, Bytes value)
 {
 	OwnBucket *own = arg;
+	SnapRecord row = {.value = value};
 
 	if (bytes_equal(key, OWN_HEADER_KEY))
 		return take_own_header(own, value);
@@ -393,9 +383,13 @@ take_own_record(void *arg, Bytes key, Bytes value)
 		return NULL;
 	if (own->state.format == 0)
 		return "a record is out of place";
-	return snapconvert_load_record(&own->state, &own->horizon_rev, key.data[0],
-								   bytes_make(key.data + 1, key.len - 1),
-								   value);
+	row.key = bytes_make(key.data + 1, key.len - 1);
+	row.kind = statekind_by_tag(key.data[0], row.key);
+	if (row.kind == STATE_KINDS ||
+		state_kinds[row.kind].backup == BACKUP_NEVER ||
+		state_kinds[row.kind].backup == BACKUP_SEPARATE)
+		return "a record is out of place";
+	return statekind_load(&own->state, &row);
 }
 
 /*
@@ -412,11 +406,9 @@ take_own_header(OwnBucket *own, Bytes value)
 	uint64_t compacted;
 	uint64_t created;
 
-	if (cursor_get_u32(&cur, &format) &&
-		(format < SNAPCONVERT_OLDEST_FORMAT || format > dataformat_newest()))
+	if (cursor_get_u32(&cur, &format) && !dataformat_is_supported(format))
 	{
-		own->is_ignored =
-			own->etcd_has_run && format < SNAPCONVERT_OLDEST_FORMAT;
+		own->is_ignored = own->etcd_has_run && format < DATA_FORMAT_OLDEST;
 		return own->is_ignored ?
 				   NULL :
 				   mcx_printf(own->mcx,

@@ -226,6 +226,11 @@ position_of() {
 		printf '%s %s %u\n' "$timeline" "${BASH_REMATCH[2]}" "0x${BASH_REMATCH[1]}"
 }
 
+# Does the snapshot $1 have a data format that this release no longer reads?
+is_too_old() {
+	[[ $(position_of "$1" 2>&1) = *"is older than this release supports"* ]]
+}
+
 # Record that the file $1 belongs to the timeline $2, reaches the index $3, comes from the
 # member $4, and contains the revision $5.  The file must be older than the servers' status.
 note_timeline() {
@@ -563,11 +568,16 @@ upload_all() {
 }
 
 # Remove the files of the archive that no snapshot in the directory needs.  The
-# index tells which snapshot of a timeline is the oldest, because names may not.
+# index tells which snapshot of a timeline is the oldest, because names may not.  A
+# snapshot of a format that is too old needs nothing from the timelines of this release.
 clean_archive() {
 	local file position lines=()
 	for file in "$dir"/*.snap; do
-		position=$(position_of "$file") || fail "the archive was not cleaned"
+		if ! position=$(position_of "$file"); then
+			is_too_old "$file" || fail "the archive was not cleaned"
+			echo "clav_backup: the timeline of $file is not cleaned" >&2
+			continue
+		fi
 		[[ $position = none* ]] || lines+=("$position $file")
 	done
 	((${#lines[@]} > 0)) || fail "--archive was specified, but the server is not archiving"

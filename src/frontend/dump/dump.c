@@ -252,10 +252,10 @@ dump_meta(const SnapFile *file)
 		   ",\"applied_index\":%" PRIu64 ",\"applied_term\":%" PRIu64
 		   ",\"versions\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"users\":%" PRIu64
 		   ",\"roles\":%" PRIu64,
-		   file->format, meta->cluster_id, meta->member_id, meta->created_ms,
-		   state->kv_revision, state->compacted_revision, meta->applied_index,
-		   meta->applied_term, file->nversions, state->leases.nitems,
-		   state->users.nitems, state->roles.nitems);
+		   file->state.format, meta->cluster_id, meta->member_id,
+		   meta->created_ms, state->kv_revision, state->compacted_revision,
+		   meta->applied_index, meta->applied_term, file->nversions,
+		   state->leases.nitems, state->users.nitems, state->roles.nitems);
 	if (meta->timeline != 0)
 		printf(",\"timeline\":\"%016" PRIx64 "\"", meta->timeline);
 	printf("}}\n");

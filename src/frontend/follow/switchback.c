@@ -19,7 +19,6 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 
 /* this program */
@@ -146,8 +145,6 @@ read_and_review(Follower *f)
 	file = snapshot_fetch(f, &f->to);
 	if (file == NULL)
 		side_give_up(&f->to);
-	/* the fence of an older release may not stop every change */
-	dataformat_require(file->format, "the cluster");
 	review_move_out(f, file);
 	return file;
 }

@@ -24,7 +24,6 @@
 
 /* this layer and below */
 #include "backup/snapcipher.h"
-#include "common/dataformat.h"
 #include "common/timesearch.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
@@ -153,12 +152,6 @@ recover_run(Recovery *recovery, SnapFile *file)
 	};
 	Bytes result;
 
-	if (file->format < DATA_FORMAT_OLDEST)
-		elog_fatal_hint(
-			NULL,
-			"In release 2.0, \"clav_restore SNAPSHOT --archive DIR --output FILE\" saves the recovered state as a snapshot.",
-			"the archive of this snapshot has format %" PRIu32 ", which is %s",
-			file->format, dataformat_problem(file->format));
 	if (file->key != NULL)
 	{
 		first_key = *file->key;

@@ -48,11 +48,9 @@ extern bool snapcipher_peek(Bytes file, SnapSummary *summary);
 
 /*
  * Append the database to out, with the keys that the process has loaded, and
- * set *key to the file's data key.  False with a line in error.  After a
- * success, *check is HEADER_UNVERIFIED if the file has no header MAC.
+ * set *key to the file's data key.  False with a line in error.
  */
-extern bool snapcipher_decrypt(Bytes file, DataKey *key, Buf *out,
-							   HeaderCheck *check, char *error,
+extern bool snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 							   size_t error_size);
 
 /*

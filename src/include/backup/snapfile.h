@@ -81,7 +81,6 @@ typedef struct SnapFile
 	SnapMeta meta;
 	/* revisions, data format, users, roles and leases; no keys */
 	StoreVersion state;
-	uint32_t format; /* of the file; below state.format if it was converted */
 	uint64_t nversions;		   /* of keys */
 	const struct DataKey *key; /* that has decrypted it; NULL: it was plain */
 
@@ -90,7 +89,6 @@ typedef struct SnapFile
 	struct EtcdDb *source;
 	void *orphans;
 	Buf revisions;
-	int64_t unconfirmed_rev; /* see snapconvert_unconfirmed_rev() */
 } SnapFile;
 
 /*

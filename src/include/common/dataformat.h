@@ -14,16 +14,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/*
- * A release runs its own format and the one before it, but none before 8.  Of
- * older data, only snapshot files are read (backup/snapconvert.c).
- */
+/* A release runs its own format and the one before it. */
 #define DATA_FORMAT_NEWEST 9
 #define DATA_FORMAT_OLDEST 8
 
 /* for messages that refuse data or members below DATA_FORMAT_OLDEST */
 #define OLD_FORMAT_REMEDY \
-	"save a snapshot with release 2.0, and restore it with clav_restore of this release"
+	"convert it by restoring a snapshot with clav_restore of release 3.0 first"
 
 /*
  * Follows the definition of a constant on which code branches.  When the next

@@ -151,7 +151,7 @@ read_snapshot(Buf *file)
 	Buf database = {0};
 	DataKey key;
 	bool is_accepted = snapcipher_decrypt(buf_bytes(file), &key, &database,
-										  &last_check, error, sizeof(error));
+										  error, sizeof(error));
 
 	buf_free(&database);
 	return is_accepted;
@@ -168,7 +168,6 @@ test_snapshot(void **state)
 	snapfile_append_hash(&file);
 	expect_refusals(read_snapshot, &file, 0,
 					SNAPSHOT_HEAD_BYTES + ENVELOPE_BYTES);
-	assert_int_equal(last_check, HEADER_AUTHENTIC);
 	buf_free(&file);
 }
 
