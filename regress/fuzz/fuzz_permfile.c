@@ -73,13 +73,15 @@ apply_files(const Statement *s, int64_t now_s)
 {
 	const PermModel before = permmodel_load(store_draft(), mcx);
 	PermModel after = permmodel_load(store_draft(), mcx);
+	const PermFileSet files = {s->files, s->nfiles,
+							   permscope_prepare(s->scope, mcx), now_s,
+							   &(AuthSink) {.on_change = NULL}};
 	Buf encoded = {.mcx = mcx};
 	PermBatch changes;
 	ConsoleError error;
 
-	if (!permfile_run(&after, s->files, s->nfiles, now_s, &error) ||
-		(s->scope != NULL &&
-		 !permscope_check(s->scope, &before, &after, &error)))
+	if (!permfile_run(&after, &files, &error) ||
+		!permscope_check(files.scope, &before, &after, &error))
 		return -1;
 	require(s->scope == NULL ||
 			permmodel_users_are_equal(permmodel_user(&before, ROOT),
@@ -197,7 +199,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		if (apply_files(s, NOW_S) > 0)
 		{
 			for (uint32_t i = 0; i < s->nfiles; i++)
-				require(apply_file(s->files[i].text, NOW_S) == 0);
+			{
+				const Statement alone = {
+					.files = &s->files[i], .nfiles = 1, .scope = s->scope};
+
+				require(apply_files(&alone, NOW_S) == 0);
+			}
 			check_state();
 		}
 	}

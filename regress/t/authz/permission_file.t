@@ -324,8 +324,12 @@ def test_teams(cluster, m1, m2, m3):
     theft = text('pay', "GRANT READ ON PREFIX '/payroll/' TO pay_rw")
     for what, file, message in (
         (
-            "drops another team's role",
-            text('pay', underscore='_'),
+            "changes another team's role",
+            text(
+                'pay',
+                "CREATE ROLE payroll_rw; GRANT READ ON KEY '/pay/k' TO payroll_rw",
+                '_',
+            ),
             'role "payroll_rw", which is outside',
         ),
         (

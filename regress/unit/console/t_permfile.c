@@ -414,7 +414,9 @@ random_statements(void)
 /*
  * The oracle: all that must stay as it is, as a text.  For each user this is
  * every role through which a probe is reached, with the role's end.
- * The scope's keys and its shared role "pay" are left out for its users.
+ * The scope's keys are left out for its roles, and its shared role "pay" for
+ * its users.  Another user's membership in a role of the scope is on a line
+ * that begins with "member of".
  */
 static const char *
 access_outside(void)
@@ -443,13 +445,17 @@ access_outside(void)
 
 			if (is_inside && bytes_equal_cstr(name, "pay"))
 				continue;
-			if (!is_inside || !bytes_has_prefix(name, "pay_"))
+			if (!bytes_has_prefix(name, "pay_"))
 				buf_printf(&text, "%s\n", held);
+			else if (!is_inside)
+				buf_printf(&text, "member of %.*s: %s\n", (int) name.len,
+						   name.data, held);
 			for (size_t j = 0; role != NULL && j < lengthof(probes); j++)
 			{
 				const Bytes key = bytes_from_cstr(probes[j]);
 
-				if (is_inside && bytes_has_prefix(key, "/pay/"))
+				if (bytes_has_prefix(name, "pay_") &&
+					bytes_has_prefix(key, "/pay/"))
 					continue;
 				for (uint32_t k = 0; k < role->nperms; k++)
 				{
@@ -466,6 +472,24 @@ access_outside(void)
 	/* a module may give these roles to anybody */
 	return mcx_printf(mcx, "%.*s%s%s%s", (int) text.len, text.data,
 					  dump("payroll"), dump("root"), dump("clav%"));
+}
+
+/* Remove from access_outside() the memberships whose role no longer exists. */
+static const char *
+without_dropped_roles(const char *access)
+{
+	Buf text = {.mcx = mcx};
+
+	for (const char *line = access, *end; *line != '\0'; line = end)
+	{
+		char role[16];
+
+		end = strchr(line, '\n') + 1;
+		if (sscanf(line, "member of %15[^:]", role) != 1 ||
+			auth_role(store_draft(), bytes_from_cstr(role)) != NULL)
+			buf_append(&text, line, (size_t) (end - line));
+	}
+	return mcx_strndup(mcx, text.data, text.len);
 }
 
 static void
@@ -499,7 +523,8 @@ test_no_scoped_file_changes_access_outside(void **state)
 			{
 				apply_ok(op);
 				napplied += is_scoped;
-				if (is_scoped && strcmp(access_outside(), before) != 0)
+				if (is_scoped && strcmp(access_outside(),
+										without_dropped_roles(before)) != 0)
 					fail_msg("seed %" PRIu64 ": %s\nchanges\n%s\ninto\n%s",
 							 seed, text, before, access_outside());
 			}
@@ -556,17 +581,18 @@ static void
 test_a_shared_role_is_granted_but_never_changed(void **state)
 {
 	static const char *const rows[][2] = {
-		/* a file, and a part of its error */
+		/* a file, and a part of its error; "": it changes nothing */
 		{"MANAGE USERS LIKE 'a%'; GRANT s, a_s TO ann", NULL},
 		{"MANAGE USERS LIKE 'a%'; GRANT s TO ann UNTIL '2999-01-01'", NULL},
 		{"MANAGE USERS LIKE 'a%'", NULL},
 		{"MANAGE USERS LIKE 'a%'; GRANT s2 TO ann", "the role \"s2\""},
 		{"MANAGE USERS LIKE 'a%'; GRANT root TO ann", "predefined"},
-		{"MANAGE USERS LIKE 'bob'", "the user \"bob\""},
+		{"MANAGE USERS LIKE 'bob'", ""},
 		{"MANAGE USERS LIKE 'bob'; GRANT s, a_s TO bob", "the user \"bob\""},
-		{"MANAGE ROLES LIKE 's'; CREATE ROLE s; GRANT s TO ann, bob",
+		{"MANAGE ROLES LIKE 's'; CREATE ROLE s; GRANT s TO ann, bob", ""},
+		{"MANAGE ROLES LIKE 's'; GRANT WRITE ON PREFIX '/s/' TO s",
 		 "shared role"},
-		{"MANAGE ROLES LIKE 'a_s'", "shared role"},
+		{"MANAGE ROLES LIKE 'a_s'", ""},
 		{"MANAGE ROLES LIKE 'a_s'; CREATE ROLE a_s; GRANT READ ON KEY '/a/k' TO a_s",
 		 "shared role"},
 	};
@@ -584,8 +610,8 @@ test_a_shared_role_is_granted_but_never_changed(void **state)
 				rows[i][0]),
 			&op);
 
-		if (rows[i][1] == NULL ?
-				!is_planned || op.kind == 0 :
+		if (rows[i][1] == NULL || rows[i][1][0] == '\0' ?
+				!is_planned || (op.kind == 0) != (rows[i][1] != NULL) :
 				is_planned || strstr(error.message, rows[i][1]) == NULL)
 			fail_msg("%s for %s", is_planned ? "no error" : error.message,
 					 rows[i][0]);

@@ -14,6 +14,10 @@
  * see the grants of all.  They must agree: afterwards, each one alone would
  * change nothing.
  *
+ * With a scope (permscope.c), MANAGE removes only what lies in it.  Whatever
+ * else its patterns match is an exception, such as an administrator's temporary
+ * grant, and stays in the model.
+ *
  * A file never drops a user, whose password would be lost, nor a predefined
  * role.  A name that no statement can contain, because it is not UTF-8, is
  * never managed.
@@ -25,6 +29,7 @@
 #include "lib/like.h"
 
 /* this layer and below */
+#include "authstore/authchange.h"
 #include "console/permfile.h"
 #include "permplan.h"
 #include "permsql.h"
@@ -47,6 +52,7 @@ typedef struct FileStatement
 typedef struct PermFile
 {
 	PermModel *model;
+	const ScopeSet *scope;
 	ConsoleError *error;
 	const char *name;		   /* NULL: none */
 	FileStatement *statements; /* those of MANAGE come first */
@@ -55,6 +61,14 @@ typedef struct PermFile
 	uint32_t nmanage;
 } PermFile;
 
+/* how a file relates to a role or a membership */
+typedef enum Ownership
+{
+	NOT_MANAGED,
+	OUTSIDE_SCOPE, /* MANAGE matches it, but it is an exception */
+	OWNED		   /* it is removed unless the file describes it */
+} Ownership;
+
 static bool run_files(const PermFile *files, uint32_t n);
 static bool check_agreement(PermFile file);
 static bool parse(PermFile *file, Bytes text);
@@ -62,11 +76,25 @@ static uint32_t count_lines(Bytes text, size_t nbytes);
 static Pass pass_of(const Statement *s);
 static bool check_form(const PermFile *file, const Statement *s);
 static bool manages(const PermFile *file, StatementKind kind, Bytes name);
-static void remove_managed(const PermFile *file);
+static Ownership role_ownership(const PermFile *file, const RoleDef *role);
+static Ownership membership_ownership(const PermFile *file, Bytes user,
+									  Bytes role);
+static bool is_role_in_scope(const PermFile *file, Bytes name,
+							 const RoleDef *role);
+static bool creates_role(const PermFile *file, Bytes role);
+static void remove_roles(const PermFile *file);
+static void remove_memberships(const PermFile *file);
+static void revoke_dropped_roles(PermModel *model);
+static void tell_role_exceptions(const PermFile *files, uint32_t n,
+								 const RoleDef *role, const AuthSink *sink);
+static void tell_user_exceptions(const PermFile *files, uint32_t n,
+								 const UserDef *user, const AuthSink *sink);
 static bool run_pass(const PermFile *file, Pass pass);
 static bool run_statement(const PermFile *file, const Statement *s, Pass pass);
 static bool check_managed(const PermFile *file, const Statement *s);
 static bool check_in_force(const PermFile *file, const Statement *s);
+static bool check_exception(const PermFile *file, Bytes user,
+							const Membership *held, int64_t until_s);
 static bool check_assertion(const PermFile *file, const Statement *s,
 							uint32_t access);
 static bool is_listed(const Statement *s, Bytes role);
@@ -84,23 +112,25 @@ static bool fail_at_line(const PermFile *file, uint32_t line);
  * changed, and the caller must discard it.
  */
 bool
-permfile_run(PermModel *model, const PermText *texts, uint32_t n, int64_t now_s,
-			 ConsoleError *error)
+permfile_run(PermModel *model, const PermFileSet *set, ConsoleError *error)
 {
+	const uint32_t n = set->n;
 	const Bytes root = BYTES_LITERAL(AUTH_ROOT_ROLE);
 	const bool had_root =
 		userdef_membership(permmodel_user(model, root), root) != NULL;
 	PermFile *files = mcx_alloc(model->mcx, n * sizeof(PermFile));
 
 	Assert(n > 0 && n <= SQL_MAX_FILES);
-	model->now_s = now_s;
+	model->now_s = set->now_s;
 	for (uint32_t i = 0; i < n; i++)
 	{
-		files[i] =
-			(PermFile) {.model = model, .error = error, .name = texts[i].name};
+		files[i] = (PermFile) {.model = model,
+							   .scope = set->scope,
+							   .error = error,
+							   .name = set->texts[i].name};
 		if (files[i].name == NULL && n > 1)
 			files[i].name = mcx_printf(model->mcx, "file %u", i + 1);
-		if (!parse(&files[i], texts[i].text))
+		if (!parse(&files[i], set->texts[i].text))
 			return false;
 	}
 	if (!run_files(files, n))
@@ -121,6 +151,12 @@ permfile_run(PermModel *model, const PermText *texts, uint32_t n, int64_t now_s,
 			!run_pass(&files[i], PASS_ASSERT))
 			return false;
 	}
+	if (set->scope == NULL || set->exceptions == NULL)
+		return true;
+	for (uint32_t i = 0; i < model->nroles; i++)
+		tell_role_exceptions(files, n, &model->roles[i], set->exceptions);
+	for (uint32_t i = 0; i < model->nusers; i++)
+		tell_user_exceptions(files, n, &model->users[i], set->exceptions);
 	return true;
 }
 
@@ -135,12 +171,14 @@ permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
 	const PermText root = {
 		.text = BYTES_LITERAL(
 			"MANAGE USERS LIKE 'root'; CREATE USER root IN ROLE root")};
+	const PermText file = {.text = text};
 	const PermModel empty = {.mcx = mcx};
 	PermModel model = empty;
 
-	if (has_root && !permfile_run(&model, &root, 1, 0, error))
+	if (has_root &&
+		!permfile_run(&model, &(PermFileSet) {.texts = &root, .n = 1}, error))
 		return false;
-	if (!permfile_run(&model, &(PermText) {.text = text}, 1, 0, error))
+	if (!permfile_run(&model, &(PermFileSet) {.texts = &file, .n = 1}, error))
 		return false;
 	*changes = permmodel_changes(&empty, &model);
 	return true;
@@ -151,7 +189,10 @@ static bool
 run_files(const PermFile *files, uint32_t n)
 {
 	for (uint32_t i = 0; i < n; i++)
-		remove_managed(&files[i]);
+	{
+		remove_roles(&files[i]);
+		remove_memberships(&files[i]);
+	}
 	for (Pass pass = PASS_CREATE; pass <= PASS_GRANT; pass++)
 	{
 		for (uint32_t i = 0; i < n; i++)
@@ -160,6 +201,8 @@ run_files(const PermFile *files, uint32_t n)
 				return false;
 		}
 	}
+	if (files->scope != NULL)
+		revoke_dropped_roles(files->model);
 	return true;
 }
 
@@ -343,40 +386,129 @@ manages(const PermFile *file, StatementKind kind, Bytes name)
 	return false;
 }
 
+/* A file manages a role if a MANAGE ROLES matches its name. */
+static Ownership
+role_ownership(const PermFile *file, const RoleDef *role)
+{
+	if (!manages(file, STATEMENT_MANAGE_ROLES, role->name))
+		return NOT_MANAGED;
+	return is_role_in_scope(file, role->name, role) ? OWNED : OUTSIDE_SCOPE;
+}
+
+/* A file manages a membership if it manages either the role or the user. */
+static Ownership
+membership_ownership(const PermFile *file, Bytes user, Bytes role)
+{
+	if (!(manages(file, STATEMENT_MANAGE_USERS, user) ||
+		  manages(file, STATEMENT_MANAGE_ROLES, role)) ||
+		!reportrows_can_quote(user) || !reportrows_can_quote(role))
+		return NOT_MANAGED;
+	return permscope_has_user(file->scope, user) &&
+				   (permscope_shares_role(file->scope, role) ||
+					is_role_in_scope(file, role,
+									 permmodel_role(file->model, role))) ?
+			   OWNED :
+			   OUTSIDE_SCOPE;
+}
+
 /*
- * Remove the managed roles and memberships, so that the later passes rebuild
- * them.  A predefined role is only emptied, and all users remain.
+ * A role with a permission outside the scope is the administrator's, unless the
+ * file creates it.  Then only that permission is an exception.  The file still
+ * describes the members, so that a revocation which the scope does not permit
+ * fails instead of being ignored.  role is NULL if the model lacks it.
+ */
+static bool
+is_role_in_scope(const PermFile *file, Bytes name, const RoleDef *role)
+{
+	return permscope_has_role_name(file->scope, name) &&
+		   (permscope_has_permissions(file->scope, role) ||
+			creates_role(file, name));
+}
+
+/* Does the file have a CREATE ROLE with this name? */
+static bool
+creates_role(const PermFile *file, Bytes role)
+{
+	for (uint32_t i = file->nmanage; i < file->n; i++)
+	{
+		const Statement *s = file->statements[i].s;
+
+		for (uint32_t j = 0; s->kind == STATEMENT_CREATE_ROLE && j < s->nnames;
+			 j++)
+		{
+			if (bytes_equal_cstr(role, s->names[j]))
+				return true;
+		}
+	}
+	return false;
+}
+
+/*
+ * Remove the file's roles, so that the later passes rebuild them.  Permissions
+ * outside the scope remain with their role, and a predefined role is only
+ * emptied.
  */
 static void
-remove_managed(const PermFile *file)
+remove_roles(const PermFile *file)
 {
 	PermModel *model = file->model;
 	uint32_t nkept = 0;
 
 	for (uint32_t i = 0; i < model->nroles; i++)
 	{
-		const Bytes name = model->roles[i].name;
+		RoleDef role = model->roles[i];
+		const bool is_owned = role_ownership(file, &role) == OWNED;
+		uint32_t nperms = 0;
 
-		if (!manages(file, STATEMENT_MANAGE_ROLES, name))
-			model->roles[nkept++] = model->roles[i];
-		else if (auth_role_is_predefined(name))
-			model->roles[nkept++] = (RoleDef) {.name = name};
+		for (uint32_t j = 0; is_owned && j < role.nperms; j++)
+		{
+			if (!permscope_has_keys(file->scope, &role.perms[j].range))
+				role.perms[nperms++] = role.perms[j];
+		}
+		if (is_owned)
+			role.nperms = nperms;
+		if (!is_owned || nperms > 0 || auth_role_is_predefined(role.name))
+			model->roles[nkept++] = role;
 	}
 	model->nroles = nkept;
+}
+
+/* The same for the file's memberships.  All users remain. */
+static void
+remove_memberships(const PermFile *file)
+{
+	for (uint32_t i = 0; i < file->model->nusers; i++)
+	{
+		UserDef *user = &file->model->users[i];
+		uint32_t nkept = 0;
+
+		for (uint32_t j = 0; j < user->nroles; j++)
+		{
+			if (membership_ownership(file, user->name, user->roles[j].role) !=
+				OWNED)
+				user->roles[nkept++] = user->roles[j];
+		}
+		user->nroles = nkept;
+	}
+}
+
+/* An exception cannot outlast its role, and the plan must show that it ends. */
+static void
+revoke_dropped_roles(PermModel *model)
+{
+	Assert(model->v != NULL);
 	for (uint32_t i = 0; i < model->nusers; i++)
 	{
 		UserDef *user = &model->users[i];
-		const bool is_managed =
-			manages(file, STATEMENT_MANAGE_USERS, user->name);
+		uint32_t nkept = 0;
 
-		nkept = 0;
 		for (uint32_t j = 0; j < user->nroles; j++)
 		{
 			const Bytes role = user->roles[j].role;
 
-			if (!reportrows_can_quote(user->name) ||
-				!reportrows_can_quote(role) ||
-				!(is_managed || manages(file, STATEMENT_MANAGE_ROLES, role)))
+			if (permmodel_role(model, role) != NULL ||
+				auth_role(model->v, role) == NULL ||
+				!reportrows_can_quote(user->name))
 				user->roles[nkept++] = user->roles[j];
 		}
 		user->nroles = nkept;
@@ -455,6 +587,81 @@ check_managed(const PermFile *file, const Statement *s)
 	return false;
 }
 
+/* ---- exceptions ---- */
+
+/*
+ * Tell the sink of a role that is an exception.  If its name is in the scope,
+ * also tell it of the permissions that are not.
+ */
+static void
+tell_role_exceptions(const PermFile *files, uint32_t n, const RoleDef *role,
+					 const AuthSink *sink)
+{
+	Ownership ownership = NOT_MANAGED;
+
+	for (uint32_t i = 0; i < n && ownership != OWNED; i++)
+	{
+		const Ownership own = role_ownership(&files[i], role);
+
+		if (own != NOT_MANAGED)
+			ownership = own;
+	}
+	if (ownership == OUTSIDE_SCOPE)
+		authchange_tell(sink,
+						(AuthChange) {CHANGE_CREATE_ROLE, .role = role->name});
+	if (ownership == NOT_MANAGED ||
+		!permscope_has_role_name(files->scope, role->name))
+		return;
+	for (uint32_t i = 0; i < role->nperms; i++)
+	{
+		const AuthChange grant = {
+			CHANGE_GRANT_KEYS, .role = role->name, .keys = role->perms[i].range,
+			.access = roledef_access(role, &role->perms[i].range)};
+
+		if (grant.access != 0 && !permscope_has_keys(files->scope, &grant.keys))
+			authchange_tell(sink, grant);
+	}
+}
+
+/*
+ * The same for a user and the user's memberships.  One in which neither name is
+ * in the scope is not the team's concern, so the user or role stands for it.
+ */
+static void
+tell_user_exceptions(const PermFile *files, uint32_t n, const UserDef *user,
+					 const AuthSink *sink)
+{
+	const bool is_inside = permscope_has_user(files->scope, user->name);
+	bool is_managed = false;
+
+	for (uint32_t i = 0; i < n && !is_inside; i++)
+		is_managed |= manages(&files[i], STATEMENT_MANAGE_USERS, user->name);
+	if (is_managed)
+		authchange_tell(sink,
+						(AuthChange) {CHANGE_CREATE_USER, .user = user->name});
+	for (uint32_t j = 0; j < user->nroles; j++)
+	{
+		const Membership *held = &user->roles[j];
+		const AuthChange grant = {
+			held->until_s != 0 ? CHANGE_GRANT_ROLE_UNTIL : CHANGE_GRANT_ROLE,
+			.user = user->name, .role = held->role, .until_s = held->until_s};
+		Ownership ownership = NOT_MANAGED;
+
+		if (!is_inside && !permscope_has_role_name(files->scope, held->role))
+			continue;
+		for (uint32_t i = 0; i < n && ownership != OWNED; i++)
+		{
+			const Ownership own =
+				membership_ownership(&files[i], user->name, held->role);
+
+			if (own != NOT_MANAGED)
+				ownership = own;
+		}
+		if (ownership == OUTSIDE_SCOPE)
+			authchange_tell(sink, grant);
+	}
+}
+
 /* ---- assertions ---- */
 
 /*
@@ -481,13 +688,41 @@ check_in_force(const PermFile *file, const Statement *s)
 								   bytes_from_cstr(s->roles[j]));
 
 			/* only an expired grant leaves no membership */
-			is_in_force &= m == NULL || m->until_s == until_s;
+			if (m == NULL || m->until_s == until_s)
+				continue;
+			if (membership_ownership(file, name, m->role) != OUTSIDE_SCOPE)
+				is_in_force = false;
+			else if (!check_exception(file, name, m, until_s))
+				return false;
 		}
 	}
 	return is_in_force ||
 		   console_fail(
 			   file->error, "42710",
 			   "another statement specifies a different expiration time for the role");
+}
+
+/*
+ * A statement gives an exception another expiry than it has.  Fail, unless the
+ * statement's time has passed, because such a grant counts as absent.
+ */
+static bool
+check_exception(const PermFile *file, Bytes user, const Membership *held,
+				int64_t until_s)
+{
+	MemContext *mcx = file->model->mcx;
+
+	Assert(file->scope != NULL && until_s != held->until_s);
+	if (until_s != 0 && until_s <= file->model->now_s)
+		return true;
+	(void) console_fail(
+		file->error, "42501",
+		"the grant of the role \"%s\" to the user \"%s\" is outside the scope, so its expiration time cannot be changed",
+		reportrows_name(mcx, held->role), reportrows_name(mcx, user));
+	strcpy(
+		file->error->hint,
+		"Remove the grant from the file.  It remains in effect if the file does not mention it.");
+	return false;
 }
 
 /*

@@ -6,8 +6,9 @@
  * A plan is the difference between the state and a file (permfile.c).  Its id
  * is a hash of the state, of that difference, and of the users whom it would
  * break.  So APPLY with IF PLAN applies either exactly what was reviewed or
- * nothing, on any member.  A dump is the difference between nothing and the
- * state.
+ * nothing, on any member.  The state includes the exceptions to a scope, so the
+ * id changes when one is granted or expires.  A dump is the difference between
+ * nothing and the state.
  */
 #include "server.h"
 
@@ -31,6 +32,7 @@ typedef struct Plan
 	PermModel before;
 	PermModel after;
 	PermBatch changes;
+	Report exceptions; /* one column: what the scope leaves unchanged */
 	LogOp op;
 	Impact impact;
 	const char **drops; /* a line for each dropped role that somebody holds */
@@ -45,6 +47,7 @@ static bool has_attribute(const StoreVersion *v, const PermBatch *dumped,
 						  bool is_whole, AuthAttr attr);
 static bool make_plan(const StoreVersion *v, const Statement *s,
 					  MemContext *mcx, Plan *plan, ConsoleError *error);
+static void write_exception(void *arg, const AuthChange *change);
 static void find_held_drops(Plan *plan, MemContext *mcx);
 static uint32_t count_holders(const PermModel *model, Bytes role, Bytes *first);
 static const char *hash_plan(const Plan *plan, MemContext *mcx);
@@ -99,7 +102,8 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 }
 
 /*
- * Report the changes, their impact and the plan id, without changing anything.
+ * Report the changes, the exceptions, the impact and the plan id, without
+ * changing anything.
  */
 bool
 permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
@@ -110,17 +114,20 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 
 	if (!make_plan(v, s, report->mcx, &plan, error))
 		return false;
-	if (plan.id == NULL)
-	{
-		put_comment(report, "note", "the server has what the file describes");
-		return true;
-	}
 	write_changes(&plan.before, &plan.changes, &lines);
 	for (uint32_t i = 0; i < lines.nvalues; i++)
 		reportrows_put(
 			report,
 			REPORT_ROW(PermPlanRow, .kind = "change",
 					   .line = (const char *) lines.values[i].text.data));
+	for (uint32_t i = 0; i < plan.exceptions.nvalues; i++)
+		put_comment(report, "note",
+					(const char *) plan.exceptions.values[i].text.data);
+	if (plan.id == NULL)
+	{
+		put_comment(report, "note", "the server has what the file describes");
+		return true;
+	}
 	for (uint32_t i = 0; i < plan.ndrops; i++)
 		put_effect(report, IMPACT_MAY_BREAK, plan.drops[i]);
 	put_impact(&plan.impact, report);
@@ -219,13 +226,20 @@ static bool
 make_plan(const StoreVersion *v, const Statement *s, MemContext *mcx,
 		  Plan *plan, ConsoleError *error)
 {
+	const PermFileSet files = {
+		.texts = s->files,
+		.n = s->nfiles,
+		.scope = permscope_prepare(s->scope, mcx),
+		.now_s = clock_realtime_s(),
+		.exceptions = &(AuthSink) {.on_change = write_exception,
+								   .arg = &plan->exceptions},
+	};
+
 	*plan = (Plan) {.before = permmodel_load(v, mcx),
-					.after = permmodel_load(v, mcx)};
-	if (!permfile_run(&plan->after, s->files, s->nfiles, clock_realtime_s(),
-					  error))
-		return false;
-	if (s->scope != NULL &&
-		!permscope_check(s->scope, &plan->before, &plan->after, error))
+					.after = permmodel_load(v, mcx),
+					.exceptions = {.mcx = mcx, .ncolumns = 1}};
+	if (!permfile_run(&plan->after, &files, error) ||
+		!permscope_check(files.scope, &plan->before, &plan->after, error))
 		return false;
 	plan->changes = permmodel_changes(&plan->before, &plan->after);
 	if (permbatch_is_empty(&plan->changes))
@@ -235,6 +249,26 @@ make_plan(const StoreVersion *v, const Statement *s, MemContext *mcx,
 	find_held_drops(plan, mcx);
 	plan->id = hash_plan(plan, mcx);
 	return true;
+}
+
+/* AuthSink.on_change: add the text of a comment to Plan.exceptions. */
+static void
+write_exception(void *arg, const AuthChange *change)
+{
+	Report *lines = arg;
+	MemContext *mcx = lines->mcx;
+	const char *text;
+
+	if (change->kind == CHANGE_CREATE_ROLE)
+		text =
+			mcx_printf(mcx, "the role %s", reportrows_name(mcx, change->role));
+	else if (change->kind == CHANGE_CREATE_USER)
+		text =
+			mcx_printf(mcx, "the user %s", reportrows_name(mcx, change->user));
+	else
+		text = changetext_statement(mcx, change);
+	text = mcx_printf(mcx, "outside the scope, left unchanged: %s", text);
+	reportrows_put(lines, &text);
 }
 
 /*

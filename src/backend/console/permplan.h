@@ -14,21 +14,51 @@
 #include "console/sql.h"
 #include "reportrows.h"
 
-/* ---- permfile.c ---- */
-
-/*
- * Give the model the state that n files, at least one, describe at now_s, and
- * check their assertions.  Messages begin with the file's name and the line, if
- * they concern one.
- */
-extern bool permfile_run(PermModel *model, const PermText *texts, uint32_t n,
-						 int64_t now_s, ConsoleError *error);
-
 /* ---- permscope.c ---- */
 
+/* A PermScope that is prepared for lookups.  NULL contains everything. */
+typedef struct ScopeSet ScopeSet;
+
+/* The result borrows from the scope, and is NULL if that is. */
+extern const ScopeSet *permscope_prepare(const PermScope *scope,
+										 MemContext *mcx);
+
+extern bool permscope_has_user(const ScopeSet *set, Bytes user);
+extern bool permscope_has_keys(const ScopeSet *set, const KeyRange *keys);
+/* Does the name belong to the scope, regardless of the role's permissions? */
+extern bool permscope_has_role_name(const ScopeSet *set, Bytes role);
+/* Is each permission of the role in the scope?  The role may be NULL. */
+extern bool permscope_has_permissions(const ScopeSet *set, const RoleDef *role);
+extern bool permscope_shares_role(const ScopeSet *set, Bytes role);
+
 /* Do the two models differ only within the scope?  The error is 42501. */
-extern bool permscope_check(const PermScope *scope, const PermModel *before,
+extern bool permscope_check(const ScopeSet *set, const PermModel *before,
 							const PermModel *after, ConsoleError *error);
+
+/* ---- permfile.c ---- */
+
+typedef struct PermFileSet
+{
+	const PermText *texts;
+	uint32_t n; /* at least 1 */
+	const ScopeSet *scope;
+	int64_t now_s;
+
+	/*
+	 * Is told what MANAGE matches but the scope excludes, as the changes that
+	 * would create it.  May be NULL.
+	 */
+	const AuthSink *exceptions;
+} PermFileSet;
+
+/*
+ * Give the model the state that the files describe at now_s, and check their
+ * assertions.  Messages begin with the file's name and the line, if they
+ * concern one.  The scope limits only what is removed for not being mentioned,
+ * so the caller must also use permscope_check().
+ */
+extern bool permfile_run(PermModel *model, const PermFileSet *set,
+						 ConsoleError *error);
 
 /* ---- permplan.c ---- */
 

@@ -2,23 +2,30 @@
  * permscope.c
  *    The scope of APPLY PERMISSIONS: the names and keys that a file may change.
  *
- * The caller states the scope, so a file cannot widen it.  The check looks at
- * the resulting changes and not at the statements, because MANAGE also removes
- * what no statement names.  The invariant is:
+ * The caller states the scope, so a file cannot widen it.  permfile.c asks what
+ * the scope contains, so that MANAGE leaves the rest alone.  But the guarantee
+ * comes from the check here, which looks at the resulting changes and not at
+ * the statements.  The invariant is:
  *
- *  A stored user's access changes only if the user's name is in the scope, and
- *  only on keys in the scope or by gaining or losing a shared role.  No shared
- *  role changes, and nobody gains or loses a predefined role.
+ *  A role changes only if its name is in the scope, and only on keys in the
+ *  scope.  A user gains or loses a role only if the user's name is in the
+ * scope,
+ *  and the role is shared or lies in the scope with all of its permissions.  No
+ *  shared role changes, and nobody gains or loses a predefined role.
  *
- * A user's access changes either with a membership or with a role's definition.
- * So each user and role that is involved must lie in the scope as a whole, both
- * before and after the change, and a changed role must have no other members.
- * The only exception is a membership in a role that the scope names as shared.
+ * A user outside the scope who holds one of its roles therefore follows the
+ * changes of that role, and loses it if it is dropped.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "permplan.h"
+
+struct ScopeSet
+{
+	const PermScope *scope;
+	RangeSet keys; /* those of the scope's key prefixes */
+};
 
 /* how a change concerns a user */
 typedef enum UserEffect
@@ -26,18 +33,16 @@ typedef enum UserEffect
 	EFFECT_CREATED,
 	EFFECT_GAINS,
 	EFFECT_LOSES,
-	EFFECT_EXPIRES, /* at another time */
-	EFFECT_HOLDS	/* a role that changes */
+	EFFECT_EXPIRES /* at another time */
 } UserEffect;
 
 typedef struct ScopeCheck
 {
-	const PermScope *scope;
-	RangeSet keys; /* those of the scope's key prefixes */
+	const ScopeSet *set;
 	const PermModel *before;
 	const PermModel *after;
 	ConsoleError *error;
-	MemContext *scratch; /* reset for each role */
+	MemContext *mcx; /* for the message */
 } ScopeCheck;
 
 static bool check_definition(const ScopeCheck *c, Bytes role);
@@ -45,31 +50,94 @@ static bool check_memberships(const ScopeCheck *c, const UserDef *user,
 							  const UserDef *other, UserEffect effect);
 static bool check_user(const ScopeCheck *c, Bytes user, UserEffect effect,
 					   Bytes role);
-static bool check_role(const ScopeCheck *c, Bytes role);
-static bool check_keys(const ScopeCheck *c, const RoleDef *role);
+static bool check_grantable(const ScopeCheck *c, Bytes role);
+static bool check_role_name(const ScopeCheck *c, Bytes role);
+static bool check_keys(const ScopeCheck *c, const RoleDef *role,
+					   const RoleDef *other);
+static const KeyRange *find_outside(const ScopeSet *set, const RoleDef *role,
+									const RoleDef *other);
 static bool has_name(const PermScope *scope, Bytes name);
-static bool is_shared(const PermScope *scope, Bytes role);
+
+/* Merge the key prefixes, because a range may span several of them. */
+const ScopeSet *
+permscope_prepare(const PermScope *scope, MemContext *mcx)
+{
+	ScopeSet *set;
+
+	if (scope == NULL)
+		return NULL;
+	set = mcx_alloc(mcx, sizeof(*set));
+	*set = (ScopeSet) {scope, {.mcx = mcx}};
+	for (uint32_t i = 0; i < scope->n; i++)
+	{
+		const KeyRange keys = keyrange_prefix_alloc(mcx, scope->items[i].text);
+
+		if (scope->items[i].kind == SCOPE_KEY_PREFIX)
+			rangeset_add(&set->keys, &keys);
+	}
+	rangeset_normalize(&set->keys);
+	return set;
+}
+
+/* No prefix includes the user root. */
+bool
+permscope_has_user(const ScopeSet *set, Bytes user)
+{
+	return set == NULL || (has_name(set->scope, user) &&
+						   !bytes_equal_cstr(user, AUTH_ROOT_USER));
+}
+
+/* A range that is only partly in the scope is outside it. */
+bool
+permscope_has_keys(const ScopeSet *set, const KeyRange *keys)
+{
+	return set == NULL || rangeset_covers(&set->keys, keys);
+}
+
+/* No prefix includes a predefined or a shared role. */
+bool
+permscope_has_role_name(const ScopeSet *set, Bytes role)
+{
+	return set == NULL ||
+		   (has_name(set->scope, role) && !auth_role_is_predefined(role) &&
+			!permscope_shares_role(set, role));
+}
+
+/* A permission of an unknown type grants nothing, so it is ignored. */
+bool
+permscope_has_permissions(const ScopeSet *set, const RoleDef *role)
+{
+	return set == NULL || find_outside(set, role, NULL) == NULL;
+}
+
+/*
+ * May the file grant and revoke this role without owning it?  A predefined role
+ * is never shared, because most of them reach the data of all teams.
+ */
+bool
+permscope_shares_role(const ScopeSet *set, Bytes role)
+{
+	for (uint32_t i = 0; set != NULL && i < set->scope->n; i++)
+	{
+		if (set->scope->items[i].kind == SCOPE_SHARED_ROLE &&
+			bytes_equal(role, set->scope->items[i].text))
+			return !auth_role_is_predefined(role);
+	}
+	return false;
+}
 
 /* Fail at the first change that lies outside the scope. */
 bool
-permscope_check(const PermScope *scope, const PermModel *before,
+permscope_check(const ScopeSet *set, const PermModel *before,
 				const PermModel *after, ConsoleError *error)
 {
-	const PermBatch changes = permmodel_changes(before, after);
-	ScopeCheck c = {scope,	{.mcx = after->mcx},
-					before, after,
-					error,	mcx_create(after->mcx, "scope")};
+	const ScopeCheck c = {set, before, after, error, after->mcx};
+	PermBatch changes;
 	bool is_inside = true;
 
-	for (uint32_t i = 0; i < scope->n; i++)
-	{
-		const KeyRange keys =
-			keyrange_prefix_alloc(after->mcx, scope->items[i].text);
-
-		if (scope->items[i].kind == SCOPE_KEY_PREFIX)
-			rangeset_add(&c.keys, &keys);
-	}
-	rangeset_normalize(&c.keys);
+	if (set == NULL)
+		return true;
+	changes = permmodel_changes(before, after);
 	for (uint32_t i = 0; is_inside && i < changes.ndropped; i++)
 		is_inside = check_definition(&c, changes.dropped_roles[i]);
 	for (uint32_t i = 0; is_inside && i < changes.nroles; i++)
@@ -81,35 +149,32 @@ permscope_check(const PermScope *scope, const PermModel *before,
 
 		is_inside = check_memberships(&c, new, old, EFFECT_GAINS) &&
 					check_memberships(&c, old, new, EFFECT_LOSES) &&
-					check_user(&c, new->name, EFFECT_CREATED, BYTES_EMPTY);
+					(old != NULL ||
+					 check_user(&c, new->name, EFFECT_CREATED, BYTES_EMPTY));
 	}
-	mcx_destroy(c.scratch);
 	return is_inside;
 }
 
-/* Check a role that is created, changed or dropped, and its present members. */
+/* Check a role that is created, changed or dropped. */
 static bool
 check_definition(const ScopeCheck *c, Bytes role)
 {
-	if (is_shared(c->scope, role))
+	const RoleDef *old = permmodel_role(c->before, role);
+	const RoleDef *new = permmodel_role(c->after, role);
+
+	if (permscope_shares_role(c->set, role))
 		return console_fail(
 			c->error, "42501",
 			"the change affects the shared role \"%s\", whose definition is outside the scope",
-			reportrows_name(c->scratch, role));
-	if (!check_role(c, role))
-		return false;
-	for (uint32_t i = 0; i < c->before->nusers; i++)
-	{
-		const UserDef *user = &c->before->users[i];
-
-		if (userdef_membership(user, role) != NULL &&
-			!check_user(c, user->name, EFFECT_HOLDS, role))
-			return false;
-	}
-	return true;
+			reportrows_name(c->mcx, role));
+	return check_role_name(c, role) && check_keys(c, old, new) &&
+		   check_keys(c, new, old);
 }
 
-/* Check the memberships of `user` that `other` lacks.  Either may be NULL. */
+/*
+ * Check the memberships of `user` that `other` lacks.  Either may be NULL.
+ * Those of a dropped role end with it, and check_definition() has seen it.
+ */
 static bool
 check_memberships(const ScopeCheck *c, const UserDef *user,
 				  const UserDef *other, UserEffect effect)
@@ -119,10 +184,15 @@ check_memberships(const ScopeCheck *c, const UserDef *user,
 		const Membership *held = &user->roles[i];
 		const Membership *same = userdef_membership(other, held->role);
 
-		if ((same == NULL || same->until_s != held->until_s) &&
-			!((is_shared(c->scope, held->role) || check_role(c, held->role)) &&
-			  check_user(c, user->name, same == NULL ? effect : EFFECT_EXPIRES,
-						 held->role)))
+		if (same != NULL && same->until_s == held->until_s)
+			continue;
+		if (same == NULL && effect == EFFECT_LOSES &&
+			permmodel_role(c->before, held->role) != NULL &&
+			permmodel_role(c->after, held->role) == NULL)
+			continue;
+		if (!check_grantable(c, held->role) ||
+			!check_user(c, user->name, same == NULL ? effect : EFFECT_EXPIRES,
+						held->role))
 			return false;
 	}
 	return true;
@@ -137,68 +207,92 @@ check_user(const ScopeCheck *c, Bytes user, UserEffect effect, Bytes role)
 		[EFFECT_LOSES] = "The user would lose the role",
 		[EFFECT_EXPIRES] =
 			"The user would get another expiration time for the role",
-		[EFFECT_HOLDS] = "The user holds the changed role",
 	};
 	ConsoleError *error = c->error;
 
-	if (has_name(c->scope, user) && !bytes_equal_cstr(user, AUTH_ROOT_USER))
+	if (permscope_has_user(c->set, user))
 		return true;
 	(void) console_fail(
 		error, "42501",
 		"the change affects the user \"%s\", who is outside the scope",
-		reportrows_name(c->scratch, user));
+		reportrows_name(c->mcx, user));
 	if (effect != EFFECT_CREATED)
 		snprintf(error->detail, sizeof(error->detail), "%s \"%.200s\".",
-				 details[effect], reportrows_name(c->scratch, role));
-	if (effect == EFFECT_LOSES)
-		strcpy(
-			error->hint,
-			"To keep a role that an administrator has granted, add the same GRANT to the file.");
+				 details[effect], reportrows_name(c->mcx, role));
 	return false;
 }
 
-/* Check the name of a role, and its keys before and after the change. */
+/*
+ * Check a role that a user gains or loses.  The permissions outside the scope
+ * are the same before and after, because check_definition() has passed.
+ */
 static bool
-check_role(const ScopeCheck *c, Bytes role)
+check_grantable(const ScopeCheck *c, Bytes role)
 {
-	const char *name;
+	if (permscope_shares_role(c->set, role))
+		return true;
+	if (!check_role_name(c, role))
+		return false;
+	if (check_keys(c, permmodel_role(c->after, role), NULL))
+		return true;
+	strcpy(
+		c->error->hint,
+		"The file cannot change who holds such a role.  An administrator can move that permission to a separate role.");
+	return false;
+}
 
-	mcx_reset(c->scratch);
-	name = reportrows_name(c->scratch, role);
+/* Check the name of a role that is not shared. */
+static bool
+check_role_name(const ScopeCheck *c, Bytes role)
+{
+	if (permscope_has_role_name(c->set, role))
+		return true;
 	if (auth_role_is_predefined(role))
 		return console_fail(
 			c->error, "42501",
 			"the change affects the predefined role \"%s\", which is outside every scope",
-			name);
-	if (has_name(c->scope, role))
-		return check_keys(c, permmodel_role(c->before, role)) &&
-			   check_keys(c, permmodel_role(c->after, role));
+			reportrows_name(c->mcx, role));
 	(void) console_fail(
 		c->error, "42501",
-		"the change affects the role \"%s\", which is outside the scope", name);
+		"the change affects the role \"%s\", which is outside the scope",
+		reportrows_name(c->mcx, role));
 	strcpy(
 		c->error->hint,
-		"A role that belongs to no team can be named with --shared-role.  The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
+		"A role that belongs to no team can be named with --shared-role.  The scope's name prefixes are literal.");
 	return false;
 }
 
-/* Check all permissions of a role, which may be NULL. */
+/* Fail if find_outside() finds a permission. */
 static bool
-check_keys(const ScopeCheck *c, const RoleDef *role)
+check_keys(const ScopeCheck *c, const RoleDef *role, const RoleDef *other)
 {
-	MemContext *mcx = c->scratch;
+	const KeyRange *keys = find_outside(c->set, role, other);
 
+	return keys == NULL ||
+		   console_fail(
+			   c->error, "42501",
+			   "the change affects the role \"%s\", whose permission on %s is outside the scope",
+			   reportrows_name(c->mcx, role->name),
+			   reportrows_keys(c->mcx, keys));
+}
+
+/*
+ * The keys of a permission outside the scope that `role` has, and that `other`
+ * does not have with the same access; NULL if there is none.  Either role may
+ * be NULL.
+ */
+static const KeyRange *
+find_outside(const ScopeSet *set, const RoleDef *role, const RoleDef *other)
+{
 	for (uint32_t i = 0; role != NULL && i < role->nperms; i++)
 	{
-		const KeyRange keys = role->perms[i].range;
+		const KeyRange *keys = &role->perms[i].range;
 
-		if (!rangeset_covers(&c->keys, &keys))
-			return console_fail(
-				c->error, "42501",
-				"the change affects the role \"%s\", whose permission on %s is outside the scope",
-				reportrows_name(mcx, role->name), reportrows_keys(mcx, &keys));
+		if (!permscope_has_keys(set, keys) &&
+			roledef_access(role, keys) != roledef_access(other, keys))
+			return keys;
 	}
-	return true;
+	return NULL;
 }
 
 /* Does the name begin with one of the scope's name prefixes? */
@@ -210,22 +304,6 @@ has_name(const PermScope *scope, Bytes name)
 		if (scope->items[i].kind == SCOPE_NAME_PREFIX &&
 			bytes_begin_with(name, scope->items[i].text))
 			return true;
-	}
-	return false;
-}
-
-/*
- * May the file grant and revoke this role without owning it?  A predefined role
- * is never shared, because most of them reach the data of all teams.
- */
-static bool
-is_shared(const PermScope *scope, Bytes role)
-{
-	for (uint32_t i = 0; i < scope->n; i++)
-	{
-		if (scope->items[i].kind == SCOPE_SHARED_ROLE &&
-			bytes_equal(role, scope->items[i].text))
-			return !auth_role_is_predefined(role);
 	}
 	return false;
 }
