@@ -76,6 +76,7 @@ static json_t *required_claims;
 
 static json_t *read_list(const char *setting, const char *must_contain);
 static bool check_algorithms(void);
+static void declare_claims(void);
 static ClavResult judge(const Jws *token, ClavGrant *grant);
 static const char *claims_fault(const json_t *claims);
 static bool is_for_us(const json_t *aud);
@@ -134,6 +135,7 @@ start(void)
 			"with stored_user=on, the roles stored in the server apply: omit roles_claim");
 		return false;
 	}
+	declare_claims();
 	return jwkset_start();
 }
 
@@ -221,6 +223,29 @@ check_algorithms(void)
 	if (json_array_size(algorithms) == 0)
 		clav_log(CLAV_ERROR, "algorithms: the list is empty");
 	return json_array_size(algorithms) > 0;
+}
+
+/* Tell the server which claims judge() requires. */
+static void
+declare_claims(void)
+{
+	size_t i;
+	json_t *item;
+
+	if (clav_setting("issuer")[0] != '\0')
+		clav_declare_claim("iss", clav_setting("issuer"));
+	json_array_foreach (audiences, i, item)
+		clav_declare_claim("aud", json_string_value(item));
+	json_array_foreach (required_claims, i, item)
+	{
+		const char *text = json_string_value(item);
+		const char *equals = strchr(text, '=');
+		char *path = strndup(text, (size_t) (equals - text));
+
+		if (path != NULL)
+			clav_declare_claim(path, equals + 1);
+		free(path);
+	}
 }
 
 /*

@@ -69,6 +69,9 @@ fetch_init(void)
 	/* the process may exit while the thread is using OpenSSL */
 	OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
 	source_declare_url(CLAV_JWTS, configured_url());
+	clav_declare_keys(configured_url());
+	/* one name, such as kubernetes.default.svc, can differ behind each proxy */
+	clav_declare_keys(proxy);
 	if (!is_https(configured_url()))
 		clav_log(
 			CLAV_ERROR,

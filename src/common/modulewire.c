@@ -8,7 +8,7 @@
  *            cred_rev u64, digest u64, clock_origin_ms u64
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
  *            expires_s u64, recheck_s u64, text, n u64, max_processes u32,
- *            options, kept, credentials u8, issuer
+ *            options, kept, claims, credentials u8, issuer
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -100,6 +100,7 @@ module_report_encode(const ModuleReport *report, Buf *out)
 	buf_put_u32(out, report->max_processes);
 	buf_put_bytes(out, report->options);
 	buf_put_bytes(out, report->kept);
+	buf_put_bytes(out, report->claims);
 	buf_put_u8(out, report->credentials);
 	buf_put_bytes(out, report->issuer);
 }
@@ -127,6 +128,7 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_u32(&cur, &report->max_processes) ||
 		!cursor_get_bytes(&cur, &report->options) ||
 		!cursor_get_bytes(&cur, &report->kept) ||
+		!cursor_get_bytes(&cur, &report->claims) ||
 		!cursor_get_u8(&cur, &report->credentials) ||
 		!cursor_get_bytes(&cur, &report->issuer) || cursor_left(&cur) != 0)
 		return false;

@@ -71,7 +71,9 @@ encryption:
 serviceAccountLogin:
   enabled: false
   # Only tokens for this audience are accepted.  Give each Claviger cluster its own, because
-  # a server could present the tokens that it receives to another one.
+  # a server could present the tokens that it receives to another one.  It is for the pods
+  # of this Kubernetes cluster alone: a rule in "hba" or "hbaFirst" for another cluster
+  # needs a different audience, or either cluster could take over the other's pods.
   # The default is the name of the service, NAME.NAMESPACE.svc.
   audience: ""
   # A map in "ident" that turns service accounts into users and roles.

@@ -378,7 +378,7 @@ def test_audit_and_denials():
         'lines 2 and 3 can yield the same user names'
         in configure(
             'host all all %s map=people\nhost all all %s'
-            % (JWT, JWT.replace('jwks ', 'jwks2 ')),
+            % (JWT, JWT.replace('jwks issuer=people', 'jwks2 issuer=other')),
             maps,
         ),
         'a reload warns about sources that share names',

@@ -273,6 +273,7 @@ try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 	Buf inputs = {0};
 	Buf modules = {0};
 	Buf declared = {0};
+	Buf claims = {0};
 	Buf warnings = {0};
 
 	buf_append(&declared, text->data, text->len);
@@ -316,9 +317,13 @@ try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 		describe_module(&trial, position++, &inputs);
 		list_module(&trial, rule->line, &modules);
 		buf_append(&declared, trial.declaration.data, trial.declaration.len);
+		buf_put_bytes(&claims, buf_bytes(&trial.claims));
 	}
 	if (!hba_install(buf_bytes(&declared), error, error_size))
 		return false;
+	/* these come first, because clav_ctl prints only one warning */
+	if (hba_current() != NULL)
+		hba_lint_tokens(hba_current(), buf_bytes(&claims), &warnings);
 	warn(&warnings);
 	/* after a reload, the postmaster does this itself */
 	if (in_force.len == 0)
@@ -343,7 +348,7 @@ try_claims(const void *arg, Buf *warning, char *error, size_t error_size)
 								   error_size);
 }
 
-/* Log the warnings about the rules, and return those of hba_lint(). */
+/* Append the warnings of hba_lint(), and log all warnings about the rules. */
 static void
 warn(Buf *warnings)
 {

@@ -112,6 +112,7 @@ class Report:
         self.max_processes = reader.number('I')
         self.options = reader.bytes()
         self.kept = list(map(bool, reader.bytes()))
+        self.claims = reader.bytes()
         self.credentials = reader.number('B')
         self.issuer = reader.bytes().decode()
 

@@ -211,7 +211,7 @@ class Kubernetes(Issuer):
         super().__init__(
             'https://%s.example.org:6443' % name,
             iss=CLUSTER_ISSUER,
-            aud=[AUDIENCE],
+            aud=['%s/%s' % (AUDIENCE, name)],
             sub='system:serviceaccount:shop:web',
         )
 

@@ -200,7 +200,7 @@ class Kubernetes(providers.Kubernetes):
     """kube-apiserver on a store of its own."""
 
     def __init__(self, name):
-        self.claims = {'iss': CLUSTER_ISSUER, 'aud': AUDIENCE}
+        self.claims = {'iss': CLUSTER_ISSUER, 'aud': '%s/%s' % (AUDIENCE, name)}
         self.host, self.keys, self.store = (
             name + '.example.org',
             [],
@@ -219,7 +219,7 @@ class Kubernetes(providers.Kubernetes):
     def token(self):
         return post(
             self.url + '/api/v1/namespaces/shop/serviceaccounts/web/token',
-            {'spec': {'audiences': [AUDIENCE]}},
+            {'spec': {'audiences': [self.claims['aud']]}},
             PASSWORD,
         )['status']['token']
 

@@ -169,6 +169,12 @@ extern bool hba_search(const Hba *hba, const HbaOrigin *origin,
  */
 extern void hba_lint(const Hba *hba, Buf *warnings);
 
+/*
+ * Likewise for rules with different keys that can accept the same JWT. `claims`
+ * has the ModuleReport.claims of each rule with a module (buf_put_bytes()).
+ */
+extern void hba_lint_tokens(const Hba *hba, Bytes claims, Buf *warnings);
+
 /* What becomes of the ways in which a user can connect, over all origins. */
 typedef struct HbaChange
 {

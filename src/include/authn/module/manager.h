@@ -100,6 +100,7 @@ typedef struct ModuleTrial
 	bool is_method;	 /* for a rule; else for the setting `modules` */
 	Buf options;	 /* result: ModuleReport.options; the caller frees it */
 	Buf declaration; /* result: hba_add_declaration(); likewise */
+	Buf claims;		 /* result: ModuleReport.claims; likewise */
 	char sandbox[MODULE_MAX_SANDBOX_BYTES]; /* result: what is in force */
 } ModuleTrial;
 
