@@ -20,7 +20,18 @@ from claviger.client import console, httpconn
 TAP = claviger.Tap()
 RESERVED = {'root', 'clav_snapshot', 'clav_console'}
 # is the user an administrator?
-STORED = {'root': True, 'admin': True, 'app': False, 'a:app': False}
+STORED = {
+    'root': True,
+    'admin': True,
+    'app': False,
+    'a:app': False,
+    'a:admin': True,
+    'b:ops': True,
+    'a:kv-root': True,
+    'b:app': False,
+}
+# reloads must be free to give these names to any source
+QUALIFIED_ADMINS = '"a:admin", "b:ops", "a:kv-root"'
 INVALID = 'etcdserver: invalid auth token'
 RESUME = threading.Event()
 
@@ -112,9 +123,20 @@ def service(source, credentials='tokens'):
     )
 
 
-def expected_identity(users, lines, subject, groups):
-    """(name, roles) or None, according to doc/hba.md.  Only the rule and the
-    map of the client's own source enter."""
+def claims(target, name):
+    """Does a line with this third column claim the name?"""
+    prefix, is_open, _ = target.partition(r'\1')
+    return (
+        ':' in prefix
+        and target[0] != '+'
+        and (name.startswith(prefix) if is_open else name == target)
+    )
+
+
+def expected_identity(sources, source, subject, groups):
+    """(name, roles) or None, according to doc/hba.md.  The other sources enter
+    only through the names that their maps claim."""
+    users, lines = sources[source]
 
     def targets(kind, name):
         for pattern, target in lines:
@@ -130,7 +152,7 @@ def expected_identity(users, lines, subject, groups):
                 text = target.lstrip('+')
                 yield target[0] == '+', (
                     text.replace(r'\1', match[1]) if r'\1' in text else text
-                ), r'\1' not in text
+                ), text
 
     if lines:
         found = [
@@ -143,29 +165,38 @@ def expected_identity(users, lines, subject, groups):
         ]
     else:
         found = [
-            (False, subject, False),
-            *((True, group, '+' + group in users) for group in groups or ()),
+            (False, subject, r'\1'),
+            *(
+                (True, group, group if '+' + group in users else r'\1')
+                for group in groups or ()
+            ),
         ]
     roles = sorted(
         {
             text
-            for is_role, text, is_literal in found
-            if is_role and (is_literal or text not in RESERVED)
+            for is_role, text, form in found
+            if is_role and (form == text or text not in RESERVED)
         }
     )
-    name, is_literal = next(
-        (
-            (text, is_literal)
-            for is_role, text, is_literal in found
-            if not is_role
-        ),
+    name, form = next(
+        ((text, form) for is_role, text, form in found if not is_role),
         (None, None),
     )
     is_stored = groups is None and not roles
-    if name is None or is_stored != (name in STORED):
+    if name is None or (is_stored and name not in STORED):
         return None
-    if STORED.get(name) and not (
-        is_literal or name in users or '+root' in users
+    claimants = [
+        other
+        for other in sources
+        if any(claims(target, name) for _, target in sources[other][1])
+    ]
+    if len(claimants) == 1:
+        if claimants != [source] or not claims(form, name):
+            return None
+    elif name in STORED and not is_stored:
+        return None
+    elif STORED.get(name) and not (
+        form == name or name in users or '+root' in users
     ):
         return None
     return name, None if is_stored else roles
@@ -180,6 +211,8 @@ def test_generated():
         'admin',
         'a:app',
         'b:ann',
+        'a:admin',
+        'b:ops',
         '+root',
         '+b-ops',
         'group:ops',
@@ -191,11 +224,23 @@ def test_generated():
         'kv-clav_console',
     ]
     wrong, outcomes = [], set()
-    for _ in range(12):
+    for name in QUALIFIED_ADMINS.split(', '):
+        ROOT.ask('CREATE USER %s IN ROLE root' % name)
+    ROOT.ask('CREATE USER "b:app"')
+    for _ in range(claviger.scaled(20)):
         sources = {}
         for source in chance.sample('abc', 3):
             lines = [
                 ('/^(.*)$', source + r':\1'),
+                ('/^(.*)$', source + r':\1'),
+                chance.choice(
+                    [
+                        ('/^(.*)$', r'a:\1'),
+                        ('/^kv-(.*)$', r'a:kv-\1'),
+                        ('ann', 'b:ops'),
+                        ('/^b(.*)$', r'a\1'),
+                    ]
+                ),
                 ('/^(.*)$', r'\1'),
                 ('/^kv-(.*)$', r'\1'),
                 ('ann', 'root'),
@@ -218,6 +263,7 @@ def test_generated():
                 ],
                 chance.sample(lines, chance.choice([0, 3, 5, 7])),
             )
+        ROOT.ask('REVOKE root FROM ' + QUALIFIED_ADMINS)
         configure(
             '\n'.join(
                 'host %s all %s %s'
@@ -234,6 +280,7 @@ def test_generated():
                 for line in sources[source][1]
             ),
         )
+        ROOT.ask('GRANT root TO ' + QUALIFIED_ADMINS)
         for _ in range(40):
             source, subject = chance.choice('abc'), chance.choice(names)
             groups = chance.choice([None, chance.sample(names, 5)])
@@ -243,11 +290,15 @@ def test_generated():
             )
             event = last_event('Auth/Authenticate')
             found = token and (event['name'], event.get('roles'))
-            expected = expected_identity(*sources[source], subject, groups)
+            expected = expected_identity(sources, source, subject, groups)
+            is_admin = bool(expected) and (
+                STORED.get(expected[0], False) or 'root' in (expected[1] or ())
+            )
             outcomes.add(
                 expected
                 and (
                     expected[1] is None,
+                    expected[0] in STORED,
                     bool(
                         STORED.get(expected[0])
                         or RESERVED & set(expected[1] or ())
@@ -260,6 +311,11 @@ def test_generated():
                 and (
                     read(token) == INVALID
                     or event['issuer'] != SERVICE.url + source
+                    or is_admin
+                    != (
+                        'users'
+                        in post('auth/user/list', {}, Authorization=token)
+                    )
                 )
             ):
                 wrong.append(
@@ -273,9 +329,10 @@ def test_generated():
     )
     TAP.equal(
         len(outcomes),
-        5,
-        'the generated cases include refusals, and stored and external users with and without privileges',
+        7,
+        'the generated cases include refusals, and users who are stored, external or both, with and without privileges',
     )
+    ROOT.ask('DROP USER ' + QUALIFIED_ADMINS)
 
 
 def test_audit_and_denials():

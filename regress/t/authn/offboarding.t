@@ -256,7 +256,7 @@ def test_runbook():
 
 def test_missed_statements():
     """A member applies both statements together, so its backend never sees the
-    placeholder."""
+    disabled user."""
     leader = MEMBERS.leader()
     follower = MEMBERS.others(leader)[0]
     root, watch = leader.console(), access.open_watch(
@@ -277,7 +277,7 @@ def test_missed_statements():
     )
 
 
-def test_placeholder():
+def test_unseen_name():
     ROOT.ask('ALTER USER unseen NOLOGIN')
     TAP.like(
         ROOT.notices[-1],
@@ -288,30 +288,21 @@ def test_placeholder():
         'DROP USER unseen',
         'DROP USER IF EXISTS unseen',
         'EXPLAIN DROP USER unseen',
-        'GRANT shop TO unseen',
-        'CREATE USER IF NOT EXISTS unseen',
-        "ALTER USER unseen PASSWORD 'x'",
-        "APPLY PERMISSIONS $$ MANAGE USERS LIKE 'unseen'; CREATE USER unseen IN ROLE shop $$",
     ):
         TAP.equal(
             ROOT.error(statement),
             '55000',
             'refused for a disabled external user: ' + statement,
         )
-    for method, fields in (
-        ('UserDelete', dict(name='unseen')),
-        ('UserGrantRole', dict(user='unseen', role='shop')),
-        ('UserChangePassword', dict(name='unseen', password='x')),
-    ):
-        TAP.like(
-            outcome(lambda: FIRST.call('Auth/' + method, **fields)),
-            'disabled external user',
-            method + ' is refused too',
-        )
+    TAP.like(
+        outcome(lambda: FIRST.call('Auth/UserDelete', name='unseen')),
+        'disabled external user',
+        'UserDelete is refused too',
+    )
     dump = '\n'.join(line for line, in ROOT.ask('DUMP PERMISSIONS'))
     TAP.ok(
-        'unseen' not in dump and 'NOLOGIN' in ROOT.notices[-1],
-        'a dump omits the user, and warns',
+        'unseen' in dump and 'NOLOGIN' in ROOT.notices[-1],
+        'a dump lists the user, and warns',
     )
     ROOT.ask(
         "APPLY PERMISSIONS $$ MANAGE USERS LIKE '%%'; %s CREATE ROLE added $$"
@@ -382,7 +373,7 @@ ROOT.ask(
 test_explain()
 OLD = test_runbook()
 test_missed_statements()
-test_placeholder()
+test_unseen_name()
 test_durability(OLD)
 test_last_administrator()
 TAP.done()

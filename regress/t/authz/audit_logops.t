@@ -141,6 +141,11 @@ def cases(server):
         ),
         'ROLE_DELETE': (auth('RoleDelete', role='g'), 'auth', role),
         'USER_DELETE': (auth('UserDelete', name='u'), 'auth', user),
+        'USER_DELETE_EXTERNAL': (
+            auth('UserDelete', name='sso:u'),
+            'auth',
+            {'target_user': 'sso:u', 'rpc': 'Auth/UserDelete'},
+        ),
         'PERMISSIONS': (
             sql("APPLY PERMISSIONS $$ MANAGE ROLES LIKE 'g'; CREATE ROLE g $$"),
             'auth',
@@ -237,6 +242,11 @@ def main():
         console=True,
     ).start()
     access.set_up_auth(server)
+    claviger.reload(
+        server,
+        hba='host all all password\n',
+        ident='sso /^(.*)$ sso:\\1\nsso group:g +g\n',
+    )
     todo = cases(server)
     with open(
         os.path.join(claviger.TOP, 'src', 'include', 'common', 'logoplist.h')

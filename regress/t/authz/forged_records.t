@@ -14,7 +14,8 @@ from claviger.auth import access
 from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
-SESSIONAUTH_BYTES = 80
+SESSIONAUTH_BYTES = 88
+IDENTITY_MODULE, KIND_IS_QUALIFIED = 4, 0x10
 RULES = 'local all password\nhost +barred all reject\n%shost root,alice all password\nhost all,+clav_auditor all naughty\n'
 
 # the results of a write, a service, and a request for the key of a value
@@ -268,6 +269,27 @@ def test_modules(member):
     backend.close()
 
 
+def test_qualified_flag(member):
+    """The flag would give a module's user the roles of the stored namesake."""
+    backend = Backend(member)
+    record = backend.working_record('naughty-token-of-auditor')
+    assert record[SESSIONAUTH_BYTES] & 0x1F == IDENTITY_MODULE, record
+    kind = record[SESSIONAUTH_BYTES] | KIND_IS_QUALIFIED
+    forged = (
+        record[:SESSIONAUTH_BYTES]
+        + bytes([kind])
+        + record[SESSIONAUTH_BYTES + 1 :]
+    )
+    member.console().ask('CREATE USER auditor IN ROLE root')
+    TAP.equal(
+        [backend.use(forged), backend.renew(forged)],
+        [FORGED, None],
+        'a backend cannot mark a name as qualified',
+    )
+    member.console().ask('DROP USER auditor')
+    backend.close()
+
+
 def test_ledger(member):
     """The results are the account, whether it has a slot, the granted bytes,
     and whether the backend can change them."""
@@ -358,6 +380,7 @@ def main():
     test_replay(member)
     test_withdrawal(member)
     test_modules(member)
+    test_qualified_flag(member)
     test_ledger(member)
     test_permissive(member)
     member.kill9()

@@ -153,7 +153,7 @@ def configure(names):
     hba = re.sub(
         '# Add rules .*\n', lambda comment: comment[0] + rules, INITIAL_HBA
     )
-    conf = INITIAL_CONF
+    conf, had_vault = INITIAL_CONF, 'vault:' in read('claviger_ident.conf')
     if 'vault' in names:
         conf = conf.replace(
             CA, write('both-cas.crt', read(CA) + SOURCES['vault'].trusted)
@@ -170,7 +170,14 @@ def configure(names):
         ident=INITIAL_IDENT
         + ''.join(line for line in MAPS if line.split()[0] in names),
     )
-    assert result == (0, 'settings reloaded\n'), result
+    # the chapter's stored user changes its owner when Vault's map comes or goes
+    if had_vault != ('vault' in names):
+        assert result[0] == 0 and re.fullmatch(
+            r'[^"]*warning: the maps change [^"]*"vault:billing" [^";]*',
+            result[1],
+        ), result
+    else:
+        assert result == (0, 'settings reloaded\n'), result
 
 
 def undisturbed(situation, step, no_logins=()):

@@ -2,6 +2,7 @@
  * t_readpermlog.c
  *    The log of permissions against a watch that sees every state.
  */
+#include "common/dataformat.h"
 #include "unit_auth.h"
 
 /* this layer and below */
@@ -275,6 +276,46 @@ test_revocations_of_others(void **state)
 	unit_store_close();
 }
 
+/* Dropping the record leaves a valid identity, and no user to show a change. */
+static void
+test_overflow_hides_no_dropped_record(void **state)
+{
+	const Identity bob = {.kind = IDENTITY_MODULE,
+						  .user = B("sso:bob"),
+						  .roles = B("\1\0\0\0s"),
+						  .is_qualified = true};
+	Buf roles = {0};
+	StoreVersion v;
+	uint64_t since;
+
+	unit_store_open();
+	store_draft()->format = DATA_FORMAT_QUALIFIED_NAMES;
+	enable_auth();
+	add_user("sso:bob");
+	add_role("r");
+	add_role("s");
+	give_role("sso:bob", "r");
+	give_perm("r", PERM_READ, B("a"), B("z"));
+	since = store_draft()->nread_perm_changes;
+	readpermlog_put_roles(store_draft(), &bob, &roles);
+	assert_true(bytes_equal(buf_bytes(&roles), B("\1\0\0\0r\1\0\0\0s")));
+
+	apply_ok(op_user(LOGOP_USER_DELETE_EXTERNAL, bob.user, BYTES_EMPTY, false));
+	v = overflowed();
+	assert_true(readpermlog_has_revocation(&v, since, &bob, buf_bytes(&roles)));
+	assert_false(authorize_read_since(&v, since, &bob, &watched));
+
+	/* a watch must not see what was written while the grant was gone */
+	add_user("sso:bob");
+	give_role("sso:bob", "r");
+	v = overflowed();
+	assert_true(authorize_read_since(&v, v.nread_perm_changes, &bob, &watched));
+	assert_false(authorize_read_since(&v, since, &bob, &watched));
+	assert_false(authorize_read_since(store_draft(), since, &bob, &watched));
+	buf_free(&roles);
+	unit_store_close();
+}
+
 /* After an overflow, only the changes of a user's own roles count. */
 static void
 test_overflow_spares_others(void **state)
@@ -324,6 +365,7 @@ main(void)
 		cmocka_unit_test(test_history_is_bounded),
 		cmocka_unit_test(test_no_revocation_is_missed),
 		cmocka_unit_test(test_revocations_of_others),
+		cmocka_unit_test(test_overflow_hides_no_dropped_record),
 		cmocka_unit_test(test_overflow_spares_others),
 	};
 

@@ -109,8 +109,8 @@ user_has(const StoreVersion *v, const ServiceRequest *request, AccessOp need)
 
 /*
  * Auditors may ask about anyone.  Other users of the console may ask only
- * about themselves at their own address, which gives the policy that their
- * backend has anyway.
+ * about themselves, with their own roles and address, which gives the policy
+ * that their backend has anyway.
  */
 static bool
 may_explain(const StoreVersion *v, int slot, const ServiceRequest *request)
@@ -118,7 +118,9 @@ may_explain(const StoreVersion *v, int slot, const ServiceRequest *request)
 	const ExplainRequest *asked = &request->explain;
 	const HbaOrigin own = hba_origin_beside(connauth_origin(slot));
 	const bool is_own =
-		asked->roles.len == 0 && asked->origin.is_local == own.is_local &&
+		(asked->roles.len == 0 ||
+		 bytes_equal(asked->roles, request->identity.roles)) &&
+		asked->origin.is_local == own.is_local &&
 		memcmp(asked->origin.address, own.address, sizeof(own.address)) == 0;
 	const AccessOp need = {.need = is_own ? NEED_SELF_OR_AUDITOR : NEED_AUDITOR,
 						   .name = asked->user};

@@ -9,9 +9,8 @@
  *
  *  A role changes only if its name is in the scope, and only on keys in the
  *  scope.  A user gains or loses a role only if the user's name is in the
- * scope,
- *  and the role is shared or lies in the scope with all of its permissions.  No
- *  shared role changes, and nobody gains or loses a predefined role.
+ *  scope, and the role is shared or lies in the scope with all its permissions.
+ *  No shared role changes, and nobody gains or loses a predefined role.
  *
  * A user outside the scope who holds one of its roles therefore follows the
  * changes of that role, and loses it if it is dropped.

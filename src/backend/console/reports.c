@@ -47,6 +47,7 @@ typedef struct Granted
 typedef struct Reporter
 {
 	const Statement *statement;
+	const Identity *reader;
 	const StoreVersion *v; /* as if authentication were on */
 	const char
 		*mode; /* in which nobody is refused; NULL: authentication is on */
@@ -74,7 +75,9 @@ static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
 static bool may_see_report(const StoreVersion *v, const Identity *reader,
 						   const Statement *s);
 static const UsageEntry *recorded_user(const StoreVersion *v,
+									   const Identity *reader,
 									   const Statement *s);
+static bool asks_about_self(const Identity *reader, const Statement *s);
 static void put_recorded_roles(Reporter *r, const UsageEntry *recorded);
 static bool find_origin(const Statement *s, HbaOrigin *origin);
 static bool encode_roles(const Statement *s, Buf *roles);
@@ -160,13 +163,16 @@ reports_prepare(const Statement *statement, const Identity *reader,
 	const StoreVersion *v = store_pin();
 	ExplainRequest request = {.user = bytes_from_cstr(statement->names[0])};
 	bool is_permitted = may_see_report(v, reader, statement);
-	bool is_known = usage_knows_user(v, request.user);
-	const UsageEntry *recorded = recorded_user(v, statement);
+	bool is_known =
+		usage_knows_user(v, request.user) || asks_about_self(reader, statement);
+	const UsageEntry *recorded = recorded_user(v, reader, statement);
 	Buf roles;
 
 	buf_init(&roles, mcx);
 	if (recorded != NULL)
 		buf_append(&roles, recorded->roles.data, recorded->roles.len);
+	if (asks_about_self(reader, statement))
+		buf_append(&roles, reader->roles.data, reader->roles.len);
 	store_unpin();
 	if (!is_permitted)
 		return console_fail(error, "42501", "permission denied");
@@ -204,6 +210,7 @@ reports_make(const Statement *statement, const Identity *reader,
 	StoreVersion as_if_on = *v;
 	Reporter r = {
 		.statement = statement,
+		.reader = reader,
 		.v = &as_if_on,
 		.mode = v->auth_enabled	   ? NULL :
 				v->auth_permissive ? "permissive" :
@@ -267,18 +274,28 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 
 /*
  * The usage entry that supplies the roles from the user's source.  NULL if
- * there is none, or if IN ROLE or the stored user alone decides.
+ * there is none, or if IN ROLE, the reader or the stored user alone decides.
  */
 static const UsageEntry *
-recorded_user(const StoreVersion *v, const Statement *s)
+recorded_user(const StoreVersion *v, const Identity *reader, const Statement *s)
 {
 	const Bytes name = bytes_from_cstr(s->names[0]);
-	const UsageEntry *entry = s->nroles > 0 ? NULL : usage_of_user(v, name);
+	const UsageEntry *entry = s->nroles > 0 || asks_about_self(reader, s) ?
+								  NULL :
+								  usage_of_user(v, name);
 
 	if (entry == NULL || auth_user(v, name) == NULL)
 		return entry;
 	return entry->roles.len > 0 && hba_is_qualified_name(v, name) ? entry :
 																	NULL;
+}
+
+/* If so, the reader's identity has the roles from the source. */
+static bool
+asks_about_self(const Identity *reader, const Statement *s)
+{
+	return reader->is_qualified && s->nroles == 0 &&
+		   bytes_equal_cstr(reader->user, s->names[0]);
 }
 
 /* The row which says that the roles may be out of date. */
@@ -343,7 +360,7 @@ static bool
 explain_access(Reporter *r)
 {
 	const Identity *who = &r->reply.identity;
-	const UsageEntry *recorded = recorded_user(r->v, r->statement);
+	const UsageEntry *recorded = recorded_user(r->v, r->reader, r->statement);
 	Buf current = {.mcx = r->mcx};
 	RoleNameCursor roles;
 	Bytes role;

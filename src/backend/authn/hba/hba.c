@@ -129,12 +129,25 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 	return error[0] == '\0' ? hba : NULL;
 }
 
-/* The counterpart is hba_declare(). */
+/* The counterpart is hba_declare().  claims is as in a ModuleReport. */
 void
-hba_add_declaration(Buf *list, ClavCredentials credentials, Bytes source)
+hba_add_declaration(Buf *list, ClavCredentials credentials, Bytes source,
+					Bytes claims)
 {
+	Cursor cur = cursor_make(claims);
+	Buf keys = {0};
+	Bytes name;
+	Bytes value;
+
+	while (module_setting_next(&cur, &name, &value))
+	{
+		if (name.len == 0)
+			buf_put_bytes(&keys, value);
+	}
 	buf_put_u8(list, (uint8_t) credentials);
 	buf_put_bytes(list, source);
+	buf_put_u64(list, bytes_hash(buf_bytes(&keys)));
+	buf_free(&keys);
 }
 
 /* Rules beyond the end of the list keep the defaults of hba_parse(). */
@@ -149,7 +162,8 @@ hba_declare(Hba *hba, Bytes list)
 		uint8_t credentials;
 
 		if (rule->method != HBA_MODULE || !cursor_get_u8(&cur, &credentials) ||
-			!cursor_get_bytes(&cur, &rule->source))
+			!cursor_get_bytes(&cur, &rule->source) ||
+			!cursor_get_u64(&cur, &rule->keys_digest))
 			continue;
 		rule->checks_passwords = (credentials & CLAV_PASSWORDS) != 0;
 		rule->verifies_jwts = credentials == CLAV_JWTS;

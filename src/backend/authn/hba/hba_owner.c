@@ -54,6 +54,14 @@ hba_find_owner(const Hba *hba, Bytes name, HbaClaim *owner)
 	return true;
 }
 
+/* The contents are not compared, because they change without a reload. */
+bool
+hba_has_same_keys(const HbaRule *a, const HbaRule *b)
+{
+	return bytes_equal(a->source, b->source) &&
+		   a->keys_digest == b->keys_digest;
+}
+
 /* The tenants of one provider can share their keys, so the issuer counts too.
  */
 bool
@@ -64,8 +72,7 @@ hba_has_same_source(const HbaRule *a, const HbaRule *b)
 	return kind_of_source(a) == kind_of_source(b) &&
 		   bytes_equal(bytes_from_cstr(a->module),
 					   bytes_from_cstr(b->module)) &&
-		   bytes_equal(a->source, b->source) &&
-		   bytes_equal(issuer_of(a), issuer_of(b));
+		   hba_has_same_keys(a, b) && bytes_equal(issuer_of(a), issuer_of(b));
 }
 
 /* A rule without the map does not own the name, even for the same source. */

@@ -12,6 +12,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authn/hba/hba_owner.h"
 #include "common/modulewire.h"
 #include "rule.h"
 
@@ -22,8 +23,6 @@ typedef struct JwtRule
 	Bytes claims; /* ModuleReport.claims */
 } JwtRule;
 
-static bool have_same_keys(const JwtRule *a, const JwtRule *b);
-static bool are_keys_within(Bytes claims, Bytes other);
 static bool exclude_each_other(Bytes a, Bytes b);
 static bool share_value(Bytes a, Bytes b, Bytes claim);
 static bool declares(Bytes claims, Bytes claim, const Bytes *value);
@@ -50,7 +49,7 @@ hba_lint_tokens(const Hba *hba, Bytes claims, Buf *warnings)
 	{
 		const JwtRule *b = a + 1;
 
-		while (b < rules + n && (have_same_keys(a, b) ||
+		while (b < rules + n && (hba_has_same_keys(a->rule, b->rule) ||
 								 exclude_each_other(a->claims, b->claims) ||
 								 !share_origin(hba, a->rule, b->rule)))
 			b++;
@@ -65,31 +64,6 @@ hba_lint_tokens(const Hba *hba, Bytes claims, Buf *warnings)
 				a->rule->line, b->rule->line)));
 	}
 	mcx_destroy(mcx);
-}
-
-/* Do the rules get their keys from the same place? */
-static bool
-have_same_keys(const JwtRule *a, const JwtRule *b)
-{
-	return bytes_equal(a->rule->source, b->rule->source) &&
-		   are_keys_within(a->claims, b->claims) &&
-		   are_keys_within(b->claims, a->claims);
-}
-
-/* Does the other list contain each clav_declare_keys() of the first? */
-static bool
-are_keys_within(Bytes claims, Bytes other)
-{
-	Cursor cur = cursor_make(claims);
-	Bytes name;
-	Bytes value;
-
-	while (module_setting_next(&cur, &name, &value))
-	{
-		if (name.len == 0 && !declares(other, name, &value))
-			return false;
-	}
-	return true;
 }
 
 /*

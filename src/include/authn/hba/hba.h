@@ -92,6 +92,7 @@ typedef struct HbaRule
 	bool checks_tokens;
 	bool verifies_jwts;
 	Bytes source;
+	uint64_t keys_digest; /* of its clav_declare_keys() */
 } HbaRule;
 
 typedef struct Hba Hba;
@@ -110,7 +111,7 @@ extern Hba *hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
  */
 extern void hba_declare(Hba *hba, Bytes list);
 extern void hba_add_declaration(Buf *list, ClavCredentials credentials,
-								Bytes source);
+								Bytes source, Bytes claims);
 
 /* an entry of the setting `modules` */
 typedef struct HbaModule

@@ -38,9 +38,12 @@ extern bool hba_next_claim(const Hba *hba, Bytes name, HbaClaim *claim);
  */
 extern bool hba_find_owner(const Hba *hba, Bytes name, HbaClaim *owner);
 
+/* Have both rules' modules declared the same file, service or keys? */
+extern bool hba_has_same_keys(const HbaRule *a, const HbaRule *b);
+
 /*
  * Do the same people decide who the clients of both rules are?  For modules,
- * the declared source and the option issuer must be equal, and for certificates
+ * the keys and the option issuer must be equal, and for certificates
  * the issuer.  NULL is the same only as NULL.
  */
 extern bool hba_has_same_source(const HbaRule *a, const HbaRule *b);
