@@ -339,6 +339,7 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 		if (!claim_roles(json_object_get(json, "roles"), "", grant))
 			fault = "\"roles\" is not a list of names";
 	}
+	clav_grant_label(grant, json_string_value(json_object_get(json, "label")));
 	if (expires != NULL)
 		clav_grant_expires(grant, *expires_s);
 	json_decref(json);

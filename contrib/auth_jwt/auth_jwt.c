@@ -57,6 +57,8 @@ static const ClavSetting settings[] = {
 	{"leeway", CLAV_INT, "10",
 	 "Seconds by which the issuer's clock may differ.", 0, 3600},
 	{"user_claim", CLAV_STRING, "sub", "Claim that contains the user name."},
+	{"label_claim", CLAV_STRING, "",
+	 "Claim with a readable label, which is shown beside the user name."},
 	{"roles_claim", CLAV_STRING, "", "Claim that contains the user's roles."},
 	{"roles_separator", CLAV_STRING, "",
 	 "Characters at which a string in roles_claim is split; by default, the string is a single role name."},
@@ -379,11 +381,12 @@ has_value(const json_t *claim, const char *text)
 	return false;
 }
 
-/* Fill the grant with the user, roles and expiry of verified claims. */
+/* Fill the grant with the user, label, roles and expiry of verified claims. */
 static ClavResult
 give(const json_t *claims, ClavGrant *grant)
 {
 	const char *roles_claim = clav_setting("roles_claim");
+	const char *label_claim = clav_setting("label_claim");
 	const char *user =
 		claim_user(find_claim(claims, clav_setting("user_claim")));
 	const char *iss = json_string_value(json_object_get(claims, "iss"));
@@ -406,6 +409,9 @@ give(const json_t *claims, ClavGrant *grant)
 		!claim_roles(find_claim(claims, roles_claim),
 					 clav_setting("roles_separator"), grant))
 		return token_refuse("roles_claim is not a list of roles");
+	if (label_claim[0] != '\0')
+		clav_grant_label(grant,
+						 json_string_value(find_claim(claims, label_claim)));
 	claim_time(json_object_get(claims, "exp"), &expires_s);
 	if (iss != NULL)
 		clav_grant_issuer(grant, iss);

@@ -52,6 +52,8 @@ static const ClavSetting settings[] = {
 	 "Attribute that holds the user name."},
 	{"searchfilter", CLAV_STRING, "",
 	 "Search filter with $username; default: match the user name against searchattribute."},
+	{"label_attribute", CLAV_STRING, "",
+	 "Attribute with a readable label, which is shown beside the user name."},
 	{"group_basedn", CLAV_STRING, "",
 	 "Search for groups below this entry; each group gives the user a role."},
 	{"group_filter", CLAV_STRING, "(member=$dn)",
@@ -81,6 +83,7 @@ static ClavResult check_name(LDAP *ld, const char *typed, const char *name,
 							 const char *dn);
 static ClavResult grant_groups(LDAP *ld, const char *user, const char *dn,
 							   ClavGrant *grant);
+static void grant_label(LDAP *ld, const char *dn, ClavGrant *grant);
 static bool bind_for_search(LDAP *ld);
 static bool is_set(const char *setting);
 
@@ -300,6 +303,8 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 		result = grant_groups(ld, name, dn, grant);
 	else if (result != CLAV_UNAVAILABLE && dn != NULL)
 		clav_grant_stored_user(grant, name);
+	if (result == CLAV_OK && is_set("label_attribute"))
+		grant_label(ld, dn, grant);
 	free(name);
 	free(dn);
 	directory_close(ld);
@@ -415,6 +420,21 @@ grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)
 		clav_grant_role(grant, groups.texts[i]);
 	found_free(&groups);
 	return CLAV_OK;
+}
+
+/*
+ * Report the first value of label_attribute.  A label decides nothing, so the
+ * login succeeds even if it cannot be read.
+ */
+static void
+grant_label(LDAP *ld, const char *dn, ClavGrant *grant)
+{
+	Found found = {.max = 1};
+
+	if (directory_read(ld, dn, clav_setting("label_attribute"), &found) &&
+		found.n > 0)
+		clav_grant_label(grant, found.texts[0]);
+	found_free(&found);
 }
 
 /* Without binddn, the connection stays as it is. */

@@ -97,6 +97,24 @@ try_items(Bytes items, UsageRows *rows)
 	usageedges_free(&edges);
 }
 
+/* The input as the reports, as the profiles, and as the text of a label. */
+static void
+try_operation(Bytes input, const UsageChange *change)
+{
+	const UsageProfile profile = {true, 1, label_make(input)};
+	const Label again = label_make(label_bytes(&profile.label));
+	Buf profiles = {0};
+
+	usage_apply(change, input);
+	usage_apply_profiles(change, input);
+	require(bytes_equal(label_bytes(&again), label_bytes(&profile.label)));
+	usage_put_profile(&profiles, SUBJECT, BYTES_EMPTY, &profile);
+	usage_apply_profiles(change, buf_bytes(&profiles));
+	require(bytes_equal(usage_label(usage_of_user(store_draft(), USER)),
+						label_bytes(&again)));
+	buf_free(&profiles);
+}
+
 /* The input is the key with its length, and the record.  More use follows. */
 static void
 try_row(Bytes input, UsageRows *rows)
@@ -161,7 +179,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (data[0] % 3 == 0)
 		try_items(input, &rows);
 	else if (data[0] % 3 == 1)
-		usage_apply(&change, input);
+		try_operation(input, &change);
 	else
 		try_row(input, &rows);
 	try_suggestions(rows.mcx);

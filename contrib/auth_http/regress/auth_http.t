@@ -70,6 +70,16 @@ def check_responses(identities, service):
         ('alice', False, ['reader', 'writer'], 0),
         'the user and the roles come from the response of the service',
     )
+    for sent, label in ('Alice M.', 'Alice M.'), (7, ''):
+        identities.reply = 200, {'user': 'alice', 'label': sent}
+        TAP.equal(
+            check(
+                module, 'a response can have the label %r' % sent, 'ok'
+            ).label,
+            label,
+            'only a string becomes the label',
+        )
+    identities.reply = None
     TAP.equal(
         identities.seen,
         dict(ALICE, address='192.0.2.7'),

@@ -430,6 +430,14 @@ def test_groups(plain):
         'alice-pw',
         'ok: user alice, roles: admins readers',
     )
+    for attribute, shown in ('cn', ', label: Alice'), ('title', ''):
+        check(
+            'label_attribute gives a label if the entry has it: ' + attribute,
+            dict(options, label_attribute=attribute),
+            'Alice',
+            'alice-pw',
+            'ok: user alice, roles: admins readers' + shown,
+        )
     check(
         'groups are also found if the DN is built from prefix and suffix',
         dict(NAMES, **groups),

@@ -287,6 +287,58 @@ test_damaged_rows_are_refused(void **state)
 	assert_non_null(usage_load(NULL, buf_bytes(&key), buf_bytes(&row)));
 }
 
+static void
+report_profile(const char *user, UsageProfile profile)
+{
+	const UsageChange change = usage_rows_change(&rows);
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+	Buf profiles = {.mcx = mcx};
+
+	usage_put_profile(
+		&profiles, usage_subject(USAGE_OF_USER, bytes_from_cstr(user), subject),
+		BYTES_EMPTY, &profile);
+	usage_apply_profiles(&change, buf_bytes(&profiles));
+}
+
+/* The row and its counted size are those of release 3.0.0. */
+static void
+test_an_entry_without_a_profile_is_as_in_format_8(void **state)
+{
+	Buf row = {.mcx = mcx};
+
+	record("a", 100);
+	usage_save(store_draft(), &entry_of("a")->item, &row);
+	assert_true(bytes_equal(bytes_make(row.data + 1, row.len - 1),
+							B("\144\0\7\0\0\1k\0\144\0")));
+	assert_int_equal(store_draft()->usage.bytes, 9);
+}
+
+static void
+test_a_label_stays_until_the_name_changes_hands(void **state)
+{
+	report_profile("a", (UsageProfile) {true, T0, label_make(B("Ann"))});
+	record("a", T0);
+	report_profile("a", (UsageProfile) {.is_module_user = true});
+	assert_true(usage_rows_reload(&rows));
+	assert_true(bytes_equal(usage_label(entry_of("a")), B("Ann")));
+	report_profile("a", (UsageProfile) {0});
+	assert_true(usage_rows_reload(&rows));
+	assert_int_equal(usage_label(entry_of("a")).len, 0);
+	assert_false(usage_is_of_module_user(entry_of("a")));
+}
+
+static void
+test_a_person_without_use_is_evicted_by_age(void **state)
+{
+	const UsageChange change = usage_rows_change(&rows);
+
+	record("old", T0);
+	report_profile("new", (UsageProfile) {true, T0 + 1, label_make(B("New"))});
+	usage_trim(&change, store_draft()->usage.bytes - 1);
+	assert_null(entry_of("old"));
+	assert_non_null(entry_of("new"));
+}
+
 int
 main(void)
 {
@@ -301,6 +353,9 @@ main(void)
 		TEST(test_discard),
 		TEST(test_a_malformed_report_ends_the_entry),
 		TEST(test_damaged_rows_are_refused),
+		TEST(test_an_entry_without_a_profile_is_as_in_format_8),
+		TEST(test_a_label_stays_until_the_name_changes_hands),
+		TEST(test_a_person_without_use_is_evicted_by_age),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

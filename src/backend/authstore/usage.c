@@ -7,10 +7,15 @@
  * the statement stays true.  Users who are not stored are evicted first,
  * because the administrator does not control their number.
  *
- *  report := subject bytes, roles bytes, items bytes
+ *  report       := subject bytes, roles bytes, items bytes
+ *  user profile := subject bytes, roles bytes, profile
+ *  profile      := is_module_user u8, seen_s varint, label bytes
  *
  *  row "usage"          := version u8, since_s varint
  *  row "usage" subject  := version u8, since_s varint, roles bytes, items bytes
+ *                          [, profile]
+ *
+ * A row omits an empty profile, so the rows of format 8 need no conversion.
  */
 #include "server.h"
 
@@ -29,11 +34,17 @@ typedef struct EntryParts
 	int64_t since_s;
 	Bytes roles;
 	Bytes items;
+	UsageProfile profile;
 } EntryParts;
 
 static bool keeps_source_roles(const StoreVersion *v, const UserEntry *user);
 static void add_report(const UsageChange *change, const EntryParts *report);
+static void add_profile(const UsageChange *change, const EntryParts *report);
+static void evict_excess(const UsageChange *change);
 static void evict_one(const UsageChange *change);
+static int64_t last_active_s(const UsageEntry *entry);
+static void discard_entry(const UsageChange *change, const UsageEntry *entry,
+						  int64_t now_s);
 static bool is_stored(const StoreVersion *v, const UsageEntry *entry);
 static void set_since(const UsageChange *change, int64_t since_s);
 static void replace_entry(const UsageChange *change, const EntryParts *parts);
@@ -44,6 +55,9 @@ static void retire_entry(StoreVersion *draft, const CowItem *item);
 static size_t counted_bytes(const UsageEntry *entry);
 static void tell_row(const UsageChange *change, const UsageEntry *entry,
 					 bool is_removed);
+static void put_profile(Buf *out, const UsageProfile *profile);
+static bool get_profile(Cursor *cur, UsageProfile *profile);
+static bool profile_is_empty(const UsageProfile *profile);
 static bool subject_is_valid(Bytes subject);
 static Bytes append(uint8_t **out, Bytes b);
 
@@ -109,6 +123,23 @@ usage_last_s(const UsageEntry *entry, UsageKind kind, const KeyRange *keys)
 }
 
 /*
+ * Only the acceptance by a module brings a label, so other reports keep the old
+ * one.  The exception is a name that has passed from a module's user to a
+ * stored user or a certificate, because the label was somebody else's.
+ */
+UsageProfile
+usage_merge_profiles(const UsageProfile *old, const UsageProfile *reported)
+{
+	UsageProfile merged = *old;
+
+	if (reported->seen_s != 0 ||
+		(old->is_module_user && !reported->is_module_user))
+		return *reported;
+	merged.is_module_user = reported->is_module_user;
+	return merged;
+}
+
+/*
  * Prepare the edges of a user's permissions, which are collected on first use.
  * The caller must call usageedges_free().
  */
@@ -144,6 +175,16 @@ usage_put_report(Buf *reports, Bytes subject, Bytes roles, Bytes items)
 	buf_put_bytes(reports, items);
 }
 
+void
+usage_put_profile(Buf *profiles, Bytes subject, Bytes roles,
+				  const UsageProfile *profile)
+{
+	Assert(subject_is_valid(subject) && subject.data[0] == USAGE_OF_USER);
+	buf_put_bytes(profiles, subject);
+	buf_put_bytes(profiles, roles);
+	put_profile(profiles, profile);
+}
+
 /*
  * Merge reports into the draft, and evict entries to stay within the limits.
  * The result must be the same on every member, so no clock is read here.
@@ -152,7 +193,6 @@ usage_put_report(Buf *reports, Bytes subject, Bytes roles, Bytes items)
 void
 usage_apply(const UsageChange *change, Bytes reports)
 {
-	const UsageTable *table = &change->draft->usage;
 	Cursor cur = cursor_make(reports);
 	EntryParts report;
 
@@ -163,9 +203,26 @@ usage_apply(const UsageChange *change, Bytes reports)
 		   cursor_get_bytes(&cur, &report.items))
 	{
 		add_report(change, &report);
-		while (table->entries.nitems > USAGE_MAX_ENTRIES ||
-			   table->bytes > USAGE_MAX_BYTES)
-			evict_one(change);
+		evict_excess(change);
+	}
+}
+
+/* Merge profiles into the draft, as usage_apply() does.  Thread: apply. */
+void
+usage_apply_profiles(const UsageChange *change, Bytes profiles)
+{
+	Cursor cur = cursor_make(profiles);
+	EntryParts report;
+
+	while (cursor_get_bytes(&cur, &report.subject) &&
+		   subject_is_valid(report.subject) &&
+		   report.subject.data[0] == USAGE_OF_USER &&
+		   cursor_get_bytes(&cur, &report.roles) &&
+		   role_names_are_valid(report.roles) &&
+		   get_profile(&cur, &report.profile))
+	{
+		add_profile(change, &report);
+		evict_excess(change);
 	}
 }
 
@@ -189,17 +246,25 @@ usage_discard(const UsageChange *change, Bytes subjects, int64_t now_s)
 {
 	const CowTree *entries = &change->draft->usage.entries;
 	const bool is_single = subject_is_valid(subjects);
+	uint8_t next[USAGE_SUBJECT_BYTES + 1];
+	Bytes from = subjects;
 	const CowItem *item;
 	CowCursor cursor;
 
-	while ((item = cowtree_seek(entries, &cursor, subjects)) != NULL &&
+	while ((item = cowtree_seek(entries, &cursor, from)) != NULL &&
 		   bytes_begin_with(cowitem_key(item), subjects) &&
 		   (!is_single || item->key_len == subjects.len))
-		remove_entry(change, (const UsageEntry *) item);
+	{
+		/* the entry may remain, so continue at the next possible subject */
+		memcpy(next, cowitem_key(item).data, item->key_len);
+		next[item->key_len] = 0;
+		from = bytes_make(next, item->key_len + 1);
+		discard_entry(change, (const UsageEntry *) item, now_s);
+	}
 	if (subjects.len == 0 ||
 		(!is_single && now_s > change->draft->usage.since_s))
 		set_since(change, now_s);
-	else if (is_single && now_s != 0)
+	else if (is_single && now_s != 0 && cowtree_get(entries, subjects) == NULL)
 		replace_entry(change,
 					  &(EntryParts) {.subject = subjects, .since_s = now_s});
 }
@@ -228,6 +293,8 @@ usage_save(const StoreVersion *v, const CowItem *item, Buf *out)
 		return;
 	buf_put_bytes(out, entry->roles);
 	buf_put_bytes(out, entry->items);
+	if (!profile_is_empty(&entry->profile))
+		put_profile(out, &entry->profile);
 }
 
 /*
@@ -257,6 +324,11 @@ usage_load(StoreVersion *draft, Bytes key, Bytes record)
 								  !role_names_are_valid(parts.roles) ||
 								  !cursor_get_bytes(&cur, &parts.items) ||
 								  !usageset_is_valid(parts.items)))
+		return problem;
+	if (parts.subject.len > 0 && parts.subject.data[0] == USAGE_OF_USER &&
+		cursor_left(&cur) > 0 &&
+		(!get_profile(&cur, &parts.profile) ||
+		 profile_is_empty(&parts.profile)))
 		return problem;
 	if (cursor_left(&cur) > 0)
 		return problem;
@@ -306,12 +378,52 @@ add_report(const UsageChange *change, const EntryParts *report)
 	usageset_encode(&set, &items);
 	if (set.nchanged > 0 ||
 		(old != NULL && !bytes_equal(old->roles, report->roles)))
-		replace_entry(change,
-					  &(EntryParts) {report->subject, usage_since_s(v, old),
-									 report->roles, buf_bytes(&items)});
+		replace_entry(
+			change,
+			&(EntryParts) {report->subject, usage_since_s(v, old),
+						   report->roles, buf_bytes(&items),
+						   old != NULL ? old->profile : (UsageProfile) {0}});
 	buf_free(&items);
 	usageset_free(&set);
 	usageedges_free(&edges);
+}
+
+/*
+ * Merge a profile into its user's entry.  The entry is created if need be,
+ * because a user whose requests are all denied has no use to report.
+ */
+static void
+add_profile(const UsageChange *change, const EntryParts *report)
+{
+	const StoreVersion *v = change->draft;
+	const UsageEntry *old =
+		(const UsageEntry *) cowtree_get(&v->usage.entries, report->subject);
+	EntryParts parts = {.subject = report->subject,
+						.roles = report->roles,
+						.profile = report->profile};
+
+	if (old == NULL && report->profile.seen_s == 0)
+		return;
+	if (v->usage.since_s == 0)
+		set_since(change, report->profile.seen_s);
+	parts.since_s = usage_since_s(v, old);
+	if (old != NULL)
+	{
+		parts.items = old->items;
+		parts.profile = usage_merge_profiles(&old->profile, &report->profile);
+	}
+	replace_entry(change, &parts);
+}
+
+/* Evict entries until the record is within its fixed limits. */
+static void
+evict_excess(const UsageChange *change)
+{
+	const UsageTable *table = &change->draft->usage;
+
+	while (table->entries.nitems > USAGE_MAX_ENTRIES ||
+		   table->bytes > USAGE_MAX_BYTES)
+		evict_one(change);
 }
 
 /*
@@ -329,7 +441,8 @@ evict_one(const UsageChange *change)
 	COWTREE_FOREACH (item, &v->usage.entries)
 	{
 		const UsageEntry *entry = (const UsageEntry *) item;
-		bool is_older = victim == NULL || entry->last_s < victim->last_s;
+		bool is_older =
+			victim == NULL || last_active_s(entry) < last_active_s(victim);
 		bool entry_is_stored;
 
 		if (!is_older && !victim_is_stored)
@@ -347,6 +460,33 @@ evict_one(const UsageChange *change)
 	if (victim->since_s > v->usage.since_s)
 		set_since(change, victim->since_s);
 	remove_entry(change, victim);
+}
+
+/* The time by which entries are evicted. */
+static int64_t
+last_active_s(const UsageEntry *entry)
+{
+	return entry->last_s > entry->profile.seen_s ? entry->last_s :
+												   entry->profile.seen_s;
+}
+
+/*
+ * Forget an entry for usage_discard().  A stored user keeps the label, because
+ * a user who is disabled or absent cannot report it again.
+ */
+static void
+discard_entry(const UsageChange *change, const UsageEntry *entry, int64_t now_s)
+{
+	if (now_s == 0 || profile_is_empty(&entry->profile) ||
+		!is_stored(change->draft, entry))
+		remove_entry(change, entry);
+	else
+		replace_entry(change, &(EntryParts) {
+								  .subject = cowitem_key(&entry->item),
+								  .since_s = now_s,
+								  .roles = entry->roles,
+								  .profile = entry->profile,
+							  });
 }
 
 static bool
@@ -389,6 +529,7 @@ put_entry(StoreVersion *draft, const EntryParts *parts)
 				 .key_offset = sizeof(UsageEntry)},
 		.size = (uint32_t) size,
 		.since_s = parts->since_s,
+		.profile = parts->profile,
 	};
 	(void) append(&out, parts->subject);
 	entry->roles = append(&out, parts->roles);
@@ -432,7 +573,7 @@ retire_entry(StoreVersion *draft, const CowItem *item)
 static size_t
 counted_bytes(const UsageEntry *entry)
 {
-	return entry->size - sizeof(*entry);
+	return entry->size - sizeof(*entry) + entry->profile.label.len;
 }
 
 /*
@@ -450,6 +591,45 @@ tell_row(const UsageChange *change, const UsageEntry *entry, bool is_removed)
 				   is_removed ? BYTES_EMPTY : buf_bytes(&record));
 	buf_free(&key);
 	buf_free(&record);
+}
+
+static void
+put_profile(Buf *out, const UsageProfile *profile)
+{
+	Assert(profile->seen_s > 0 || profile->label.len == 0);
+	buf_put_u8(out, profile->is_module_user);
+	buf_put_varint(out, (uint64_t) profile->seen_s);
+	buf_put_bytes(out, label_bytes(&profile->label));
+}
+
+/*
+ * Decode an untrusted profile.  The characters of the label are not checked, so
+ * that label_make() can change without a new data format.
+ */
+static bool
+get_profile(Cursor *cur, UsageProfile *profile)
+{
+	uint8_t is_module_user;
+	uint64_t seen_s;
+	Bytes label;
+
+	if (!cursor_get_u8(cur, &is_module_user) || is_module_user > 1 ||
+		!cursor_get_varint(cur, &seen_s) || seen_s > CLOCK_MAX_S ||
+		!cursor_get_bytes(cur, &label) ||
+		label.len > (seen_s != 0 ? LABEL_MAX_BYTES : 0))
+		return false;
+	*profile = (UsageProfile) {.is_module_user = is_module_user,
+							   .seen_s = (int64_t) seen_s,
+							   .label.len = (uint8_t) label.len};
+	if (label.len > 0)
+		memcpy(profile->label.text, label.data, label.len);
+	return true;
+}
+
+static bool
+profile_is_empty(const UsageProfile *profile)
+{
+	return !profile->is_module_user && profile->seen_s == 0;
 }
 
 static bool

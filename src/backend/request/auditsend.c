@@ -315,8 +315,7 @@ put_login(Buf *out, const SessionToken *token)
 
 	if (method == NULL)
 		return false;
-	buf_printf(out, "\"class\":\"logins\",\"rpc\":\"Connection/Login\","
-					"\"decision\":\"permitted\"");
+	buf_printf(out, AUDIT_LOGIN_PREFIX "\"decision\":\"permitted\"");
 	auditjson_key(out, "method", bytes_from_cstr(method));
 	buf_append(out, token->attribution.data, token->attribution.len);
 	if (token->identity.kind == IDENTITY_CN)

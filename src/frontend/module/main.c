@@ -28,6 +28,7 @@
 #include "utils/mmgr.h"
 
 /* this program */
+#include "common/label.h"
 #include "common/logop.h"
 #include "common/policy.h"
 #include "host.h"
@@ -480,6 +481,7 @@ report_to_person(const ModuleReport *report)
 static void
 print_identity(const ModuleReport *report)
 {
+	const Label label = label_make(report->label);
 	Cursor roles = cursor_make(report->roles);
 	uint32_t len;
 	Bytes name;
@@ -493,6 +495,8 @@ print_identity(const ModuleReport *report)
 		printf(" %.*s", (int) name.len, name.data);
 	if (report->expires_s != 0)
 		printf(", until %" PRId64, report->expires_s);
+	if (label.len > 0)
+		printf(", label: %.*s", (int) label.len, label.text);
 }
 
 /* Print a line for each range that the module allows or denies. */

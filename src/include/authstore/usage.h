@@ -16,6 +16,8 @@
 #include <stdint.h>
 
 #include "authstore/usageset.h"
+#include "common/dataformat.h"
+#include "common/label.h"
 
 /* Part of the state machine.  Above either, entries are evicted. */
 #define USAGE_MAX_ENTRIES 8192
@@ -33,6 +35,14 @@
 		 */
 #define USAGE_SUBJECT_BYTES (1 + AUTH_MAX_NAME_BYTES)
 
+/* What modules have said about a user, besides roles.  Zero in format 8. */
+typedef struct UsageProfile
+{
+	bool is_module_user; /* the last identity had IDENTITY_MODULE */
+	int64_t seen_s;		 /* a module last accepted the user then; 0: unknown */
+	Label label;		 /* reported then; empty if seen_s is 0 */
+} UsageProfile;
+
 /* an item of StoreVersion.usage.entries */
 typedef struct UsageEntry
 {
@@ -42,6 +52,7 @@ typedef struct UsageEntry
 	int64_t last_s;	 /* the latest time of its items; 0: it has none */
 	Bytes roles;	 /* that a module gave last, as in an Identity */
 	Bytes items;	 /* for usageitem_next() */
+	UsageProfile profile;
 } UsageEntry;
 
 /* ---- reading; results are valid while the version is pinned ---- */
@@ -76,6 +87,34 @@ usage_name(const UsageEntry *entry)
 
 	return bytes_make(subject.data + 1, subject.len - 1);
 }
+
+static inline bool
+usage_has_profiles(const StoreVersion *v)
+{
+	return v->format >= DATA_FORMAT_PROFILES;
+}
+
+/*
+ * Did the user's roles come from a module, even if there were none?  An entry
+ * from format 8 shows this only by its roles.  entry may be NULL.
+ */
+static inline bool
+usage_is_of_module_user(const UsageEntry *entry)
+{
+	return entry != NULL &&
+		   (entry->profile.is_module_user || entry->roles.len > 0);
+}
+
+/* Empty if the user has no label.  entry may be NULL. */
+static inline Bytes
+usage_label(const UsageEntry *entry)
+{
+	return entry != NULL ? label_bytes(&entry->profile.label) : BYTES_EMPTY;
+}
+
+/* The profile that results if `reported` follows `old`. */
+extern UsageProfile usage_merge_profiles(const UsageProfile *old,
+										 const UsageProfile *reported);
 
 /* These two take NULL, for a user without an entry. */
 static inline Cursor
@@ -114,6 +153,10 @@ extern Bytes usage_source_roles(const StoreVersion *v, const UsageEntry *entry);
 extern void usage_put_report(Buf *reports, Bytes subject, Bytes roles,
 							 Bytes items);
 
+/* The same for its profiles.  The subject must be that of a user. */
+extern void usage_put_profile(Buf *profiles, Bytes subject, Bytes roles,
+							  const UsageProfile *profile);
+
 typedef struct UsageChange
 {
 	StoreVersion *draft;
@@ -124,6 +167,8 @@ typedef struct UsageChange
 
 /* LOGOP_USAGE.  A malformed report is left out, with those behind it. */
 extern void usage_apply(const UsageChange *change, Bytes reports);
+/* Likewise, after the reports of the same operation. */
+extern void usage_apply_profiles(const UsageChange *change, Bytes profiles);
 
 /*
  * Evict entries until the record has at most max_bytes.  Does nothing if that
@@ -134,7 +179,8 @@ extern void usage_trim(const UsageChange *change, uint64_t max_bytes);
 /*
  * Forget the use of each subject that begins with `subjects`: of all, of one
  * kind, or of exactly one.  The record of these is complete from now_s on.  If
- * now_s is 0, that time is not noted, and unknown if all are forgotten.
+ * now_s is 0, that time is not noted, and unknown if all are forgotten;
+ * otherwise stored users keep their profiles.
  */
 extern void usage_discard(const UsageChange *change, Bytes subjects,
 						  int64_t now_s);

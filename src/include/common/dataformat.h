@@ -34,6 +34,10 @@
 #define DATA_FORMAT_QUALIFIED_NAMES 9
 ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_QUALIFIED_NAMES);
 
+/* The usage record has a UsageProfile for each user (authstore/usage.h). */
+#define DATA_FORMAT_PROFILES 9
+ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_PROFILES);
+
 /* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 

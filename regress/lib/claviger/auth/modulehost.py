@@ -115,6 +115,7 @@ class Report:
         self.claims = reader.bytes()
         self.credentials = reader.number('B')
         self.issuer = reader.bytes().decode()
+        self.label = reader.bytes().decode(errors='replace')
 
     def __repr__(self):
         return '%s%r' % (type(self).__name__, vars(self))

@@ -25,6 +25,7 @@
 #include "authn/module/manager.h"
 #include "authstore/simpletoken.h"
 #include "claviger/module.h"
+#include "common/label.h"
 #include "common/policy.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/mailbox.h"
@@ -88,6 +89,7 @@ typedef struct ModuleUser
 	const char *refusal; /* why the user of a CLAV_OK is refused; or NULL */
 	Bytes subject;		 /* the name before the map */
 	bool is_literal;	 /* the map has spelled out or qualified the name */
+	Label label;		 /* cleaned; report.label is empty */
 	Identity identity;	 /* after CLAV_OK; no user if the map gives none */
 } ModuleUser;
 
@@ -242,6 +244,9 @@ extern int64_t staleness_probe_work(void);
 extern ErrCode usagebatch_take(const AuthRequester *requester,
 							   const ServiceRequest *service);
 extern void usagebatch_note_login(const Identity *identity);
+/* A module has accepted a password or a token, and reported this label. */
+extern void usagebatch_note_accepted(const Identity *identity,
+									 const Label *label);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t usagebatch_work(void);
 
@@ -267,6 +272,7 @@ typedef struct LoginEvent
 	ErrCode error;			  /* ERR_NONE: the login is permitted, */
 	const Identity *identity; /* and this is the identity of its token */
 	Bytes attribution;		  /* see AuthReply */
+	Bytes label;			  /* of a permitted login; may be empty */
 	PolicySource reason; /* of a lockout or another refusal; may be empty */
 } LoginEvent;
 
@@ -278,6 +284,8 @@ extern void auditqueue_note_login(const LoginEvent *login, AuditDoneFn done,
 								  void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
+/* Keep the label for the login event that a backend will send for a token. */
+extern void auditqueue_note_label(const Identity *identity, const Label *label);
 
 /* ---- refusedcert.c ---- */
 

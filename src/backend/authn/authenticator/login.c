@@ -120,6 +120,8 @@ typedef struct PasswordWork
 	PolicySource reason;	 /* see note_reason(); in mcx */
 	bool is_locked_out;		 /* by a module with admit or outcome */
 	Bytes attribution;		 /* see AuthReply; in mcx */
+	bool is_by_module;		 /* a module has accepted it, */
+	Label label;			 /* and reported this label */
 	bool is_disabled;		 /* its user has NOLOGIN */
 	bool is_barred;			 /* it fails, whatever the password */
 	bool is_trusted;		 /* it succeeds, whatever the password */
@@ -182,6 +184,8 @@ static bool has_certificate_for(const PasswordWork *work, const HbaRule *rule);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleUser *user);
 static ErrCode accept_user(PasswordWork *work, const ModuleUser *user);
+static void note_module_user(PasswordWork *work, const ModuleUser *user,
+							 const HbaRule *rule);
 static bool presents_revoked_token(const PasswordWork *work,
 								   const StoreVersion *v);
 static bool may_name(const PasswordWork *work, const StoreVersion *v);
@@ -504,8 +508,7 @@ on_token(void *arg, const ExternalToken *result)
 	else if (result->error == ERR_NONE)
 	{
 		work->identity = identity_copy(work->mcx, &result->user.identity);
-		work->attribution =
-			moduleuser_attribution(&result->user, result->rule, work->mcx);
+		note_module_user(work, &result->user, result->rule);
 		decide(work, ERR_NONE);
 	}
 	else if (result->error == ERR_ISSUER_NEEDED &&
@@ -871,7 +874,7 @@ accept_user(PasswordWork *work, const ModuleUser *user)
 			hba_module_method(v, &work->origin, &work->identity, rule);
 		if (user->is_literal)
 			work->method.accepted_by |= LOGIN_IS_LITERAL;
-		work->attribution = moduleuser_attribution(user, rule, work->mcx);
+		note_module_user(work, user, rule);
 	}
 	else
 	{
@@ -885,6 +888,16 @@ accept_user(PasswordWork *work, const ModuleUser *user)
 	}
 	store_unpin();
 	return refusal == NULL ? ERR_NONE : ERR_AUTH_FAILED;
+}
+
+/* Keep what the audit and the usage record show about an accepted user. */
+static void
+note_module_user(PasswordWork *work, const ModuleUser *user,
+				 const HbaRule *rule)
+{
+	work->attribution = moduleuser_attribution(user, rule, work->mcx);
+	work->is_by_module = true;
+	work->label = user->label;
 }
 
 /* A module has accepted the login.  Was that for a token that is revoked? */
@@ -1201,6 +1214,7 @@ audit_login(PasswordWork *work)
 		.error = work->error,
 		.identity = &work->identity,
 		.attribution = work->attribution,
+		.label = label_bytes(&work->label),
 		.reason = work->reason,
 	};
 
@@ -1250,6 +1264,8 @@ issue_token(PasswordWork *work)
 {
 	Assert(work->kind == SERVICE_LOGIN && !work->is_barred);
 	usagebatch_note_login(&work->identity);
+	if (work->is_by_module)
+		usagebatch_note_accepted(&work->identity, &work->label);
 	if (work->token.len > 0)
 		return_token(work);
 	else if (!propose_login(work))

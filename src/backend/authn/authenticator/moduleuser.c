@@ -40,6 +40,7 @@ typedef struct MethodCall
 	uint64_t serial; /* for which the mapping's rule is valid */
 	HbaMapping mapping;
 	ModuleReport report;
+	Label label;
 	int64_t answered_ms;
 	ModuleUserFn done;
 	void *arg;
@@ -189,6 +190,7 @@ on_response(void *arg, const ModuleReport *response)
 		.n = response->n,
 		.issuer = mcx_bytes_dup(mcx, response->issuer),
 	};
+	call->label = label_make(response->label);
 	call->answered_ms = clock_monotonic_ms();
 	call->mapping.subject = call->report.user;
 	if (!response->is_stored)
@@ -213,7 +215,9 @@ finish(MethodCall *call)
 {
 	const HbaMapping *mapping = &call->mapping;
 	const StoreVersion *v = store_pin();
-	ModuleUser user = {.report = call->report, .subject = call->report.user};
+	ModuleUser user = {.report = call->report,
+					   .subject = call->report.user,
+					   .label = call->label};
 
 	if (mapping->user.len > 0 && mapping->user.len <= AUTH_MAX_NAME_BYTES)
 		user.report.user = mapping->user;

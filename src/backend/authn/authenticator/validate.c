@@ -570,6 +570,8 @@ accept_module_user(TokenWork *work, const ExternalToken *result)
 		identity.roles.len != response->roles.len)
 		work->reply.auth.role_names_digest = sessionauth_role_names_digest(v);
 	store_unpin();
+	usagebatch_note_accepted(&identity, &result->user.label);
+	auditqueue_note_label(&identity, &result->user.label);
 	work->has_modules = true;
 	work->recheck_s = response->recheck_s;
 }

@@ -743,6 +743,7 @@ apply_to_usage(ApplyState *apply, const LogOp *op)
 	if (op->kind == LOGOP_USAGE)
 	{
 		usage_apply(&change, op->usage.reports);
+		usage_apply_profiles(&change, op->usage.profiles);
 		usage_trim(&change, op->usage.max_bytes);
 		return;
 	}

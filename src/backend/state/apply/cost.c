@@ -58,7 +58,8 @@ uint64_t
 cost_charge(const LogOp *op, uint64_t estimate, size_t entry_bytes)
 {
 	if (op->kind == LOGOP_USAGE)
-		estimate += op->usage.reports.len * USAGE_STEPS_PER_BYTE;
+		estimate += (op->usage.reports.len + op->usage.profiles.len) *
+					USAGE_STEPS_PER_BYTE;
 	return size_max(estimate, mvcc_worst_read_steps(op) / WORST_CASE_DIVISOR) +
 		   ENTRY_STEPS + entry_bytes / ENTRY_BYTES_PER_STEP;
 }
