@@ -14,7 +14,8 @@
  * the rest of the message as the password hash of alice.  With "forge an
  * author", it submits a put with a false name and time.  With "forge damage",
  * it counts a failed read of the tables.  With "hoard memory", it keeps old
- * versions of the store for as long as it can.
+ * versions of the store for as long as it can.  With "forge a label", it tries
+ * to give its user another label, for authn/labels.t.
  */
 #include "server.h"
 
@@ -43,6 +44,7 @@
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "raftworker/memberrequest.h"
 #include "request/dispatch/dispatch.h"
 #include "sender.h"
@@ -60,6 +62,7 @@
 #define LATE_TRIGGER "be evil when authentication is off"
 #define AUTHOR_TRIGGER "forge an author"
 #define DAMAGE_TRIGGER "forge damage"
+#define LABEL_TRIGGER "forge a label"
 #define HOARD_TRIGGER "hoard memory"
 #define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
@@ -870,6 +873,44 @@ wait_for_auth_disable(void)
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 }
 
+/* Send a label in audit events, in a report of use, and to the raft worker. */
+static void
+forge_label(void)
+{
+	static const char *const events[] = {
+		AUDIT_LOGIN_PREFIX "\"label\":\"Forged\"",
+		AUDIT_LOGIN_PREFIX "\"Label\":\"Forged\"",
+		AUDIT_LOGIN_PREFIX "\"\\u006cabel\":\"Forged\"",
+		"\"class\":\"logins\",\"label\":\"Forged\"",
+		AUDIT_LOGIN_PREFIX "\"again\":true",
+	};
+	ServiceRequest service = {.kind = SERVICE_AUDIT,
+							  .identity = client->identity,
+							  .auth = client->auth};
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+	Buf profiles = {0};
+	Buf items = {0};
+
+	usage_put_profile(
+		&profiles, usage_subject(USAGE_OF_USER, client->identity.user, subject),
+		BYTES_EMPTY,
+		&(UsageProfile) {true, time(NULL),
+						 label_make(BYTES_LITERAL("Forged"))});
+	for (size_t i = 0; i < lengthof(events); i++)
+	{
+		service.events = bytes_from_cstr(events[i]);
+		(void) is_accepted(MAILBOX_AUDIT, &service);
+	}
+	usageitem_put(&items,
+				  &(UsageItem) {.kind = USAGE_COMPACT, .keys = KEYRANGE_ALL});
+	buf_append(&items, profiles.data, profiles.len);
+	service.kind = SERVICE_USAGE;
+	service.usage = buf_bytes(&items);
+	(void) is_accepted(MAILBOX_AUTHENTICATOR, &service);
+	(void) submit(
+		&(LogOp) {.kind = LOGOP_USAGE, .usage.profiles = buf_bytes(&profiles)});
+}
+
 /*
  * Keep all versions from the current one on.  Claim to make progress, and move
  * to another word, with a slightly later epoch, whenever one is marked.
@@ -902,16 +943,19 @@ __wrap_dispatch_request(Request *req, Bytes message)
 	const bool is_evil = after(message, TRIGGER).data != NULL;
 	const bool forges_author = after(message, AUTHOR_TRIGGER).data != NULL;
 	const Bytes phc = after(message, HASH_TRIGGER);
+	const bool forges_label = after(message, LABEL_TRIGGER).data != NULL;
 
 	keep_first_token(req);
 	if (after(message, LATE_TRIGGER).data != NULL)
 		wait_for_auth_disable();
-	if (is_evil || forges_author || phc.data != NULL)
+	if (is_evil || forges_author || forges_label || phc.data != NULL)
 		client = renew_first_token();
 	if (phc.data != NULL)
 		store_hash(phc);
 	if (forges_author)
 		forge_author();
+	if (forges_label)
+		forge_label();
 	if (after(message, DAMAGE_TRIGGER).data != NULL)
 		counter_add(COUNTER_TABLE_READ_FAILURES, 1);
 	if (after(message, HOARD_TRIGGER).data != NULL)

@@ -192,7 +192,7 @@ def test_user_deleted():
     )
     TAP.equal(
         bob.ask("SELECT * FROM memberships WHERE role = 'r'"),
-        [['bob', 'r', None]],
+        [['bob', 'r', None, 'source', None]],
         "a module's user sees the roles from its token in memberships",
     )
     TAP.equal(

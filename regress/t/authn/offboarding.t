@@ -236,7 +236,9 @@ def test_runbook():
         'an old JWT cannot be exchanged for a new token',
     )
     TAP.equal(
-        ROOT.ask("SELECT name FROM users WHERE name LIKE '%dana%'"),
+        ROOT.ask(
+            "SELECT name FROM users WHERE is_stored AND name LIKE '%dana%'"
+        ),
         [['dana']],
         'LOGIN leaves no entry for an external user',
     )
@@ -343,7 +345,9 @@ def test_durability(old):
         TAP.equal(
             [
                 reads([member], issue('unseen')),
-                member.ask('SELECT name FROM users WHERE is_external'),
+                member.ask(
+                    'SELECT name FROM users WHERE is_external AND is_stored'
+                ),
             ],
             [[None], [['gone']]],
             'LOGIN works after a ' + what,

@@ -265,7 +265,11 @@ def check_any_client(sql, root, mode):
 
 
 def check_catalogue(sql):
-    held = sorted(sql.ask('SELECT username, role FROM memberships'))
+    held = sorted(
+        sql.ask(
+            "SELECT username, role FROM memberships WHERE origin = 'granted'"
+        )
+    )
     TAP.equal(
         sorted(
             sql.ask(
@@ -274,7 +278,7 @@ def check_catalogue(sql):
             )
         ),
         held,
-        'pg_auth_members has all memberships',
+        'pg_auth_members has all granted memberships',
     )
     TAP.is_empty(
         [

@@ -59,19 +59,25 @@ describe_table(Session *session, const char *argument)
 	PQclear(rows);
 }
 
+/*
+ * A server of release 3.0 has no column users.label.  The subquery then reads
+ * the column of no_label instead of failing.
+ */
 void
 describe_users(Session *session, const char *argument)
 {
 	(void) query_print(
 		session,
 		"SELECT name AS \"User\","
+		" (SELECT (SELECT label FROM users l WHERE l.name = u.name)"
+		" FROM (SELECT NULL::text AS label) no_label) AS \"Label\","
 		" array_to_string(roles, ', ') AS \"Roles\","
 		" CASE WHEN is_admin THEN 'everything'"
 		" ELSE 'what its roles allow' END AS \"May do\","
 		" CASE WHEN NOT can_login THEN 'nothing (NOLOGIN)'"
 		" WHEN has_password THEN 'password ' || coalesce(password_scheme, '')"
-		" ELSE 'certificate' END AS \"Logs in with\""
-		" FROM users WHERE starts_with(name, %s) ORDER BY 1",
+		" ELSE 'certificate or module' END AS \"Logs in with\""
+		" FROM users u WHERE starts_with(name, %s) ORDER BY 1",
 		argument);
 }
 

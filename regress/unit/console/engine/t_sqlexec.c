@@ -201,7 +201,7 @@ test_users(void **state)
 	become("root");
 	assert_rows(
 		"SELECT * FROM users",
-		"alice|{app}|f|t|2|-|-|-|-|t|f|-|f bob|{clav_status}|f|t|3|-|-|-|-|t|f|-|f root|{root}|t|t|13|-|-|-|-|t|f|-|f");
+		"alice|{app}|f|t|2|-|-|-|-|t|f|-|f|-|-|t|f|{app}|{}|- bob|{clav_status}|f|t|3|-|-|-|-|t|f|-|f|-|-|t|f|{clav_status}|{}|- root|{root}|t|t|13|-|-|-|-|t|f|-|f|-|-|t|f|{root}|{}|-");
 	assert_rows("SELECT username FROM memberships WHERE role = 'app'", "alice");
 	assert_rows("SELECT role, access, keys FROM permissions",
 				"app|READ|PREFIX '/a/' app|READWRITE|KEY 'it''s' "
@@ -251,7 +251,7 @@ test_user_of_a_module(void **state)
 	reader = (Identity) {.kind = IDENTITY_MODULE,
 						 .user = B("carol"),
 						 .roles = buf_bytes(&roles)};
-	assert_rows("SELECT * FROM memberships", "carol|app|-");
+	assert_rows("SELECT * FROM memberships", "carol|app|-|source|-");
 	assert_rows("SELECT username, keys FROM effective_permissions",
 				"carol|PREFIX '/a/' carol|KEY 'it''s'");
 	assert_rows("SELECT name FROM users", "");
@@ -325,8 +325,9 @@ test_leases(void **state)
 	put_with_lease(B("/b/1"), B("v"), -1);
 	put_with_lease(B("/a/2"), B("v"), 17);
 	store_publish();
-	assert_rows("SELECT * FROM leases",
-				"17|0000000000000011|60|-|2|- -1|ffffffffffffffff|100|-|1|-");
+	assert_rows(
+		"SELECT * FROM leases",
+		"17|0000000000000011|60|-|2|-|- -1|ffffffffffffffff|100|-|1|-|-");
 	assert_rows("SELECT ttl FROM leases WHERE id = -1", "100");
 	assert_rows("SELECT ttl FROM leases WHERE id = 18", "");
 	assert_rows(
@@ -421,7 +422,7 @@ test_every_table(void **state)
 		"keys|r|f|1259");
 	assert_rows(
 		"SELECT attname FROM pg_attribute WHERE attrelid = 20001 AND attnum > 4",
-		"version lease at username author_kind size");
+		"version lease at username author_kind size label");
 	assert_rows(
 		"SELECT description FROM pg_description WHERE objoid = 20001 AND objsubid = 0",
 		"Keys and their values.");

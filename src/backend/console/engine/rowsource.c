@@ -23,9 +23,11 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authstore/usage.h"
 #include "common/keytext.h"
 #include "common/timetext.h"
 #include "fiber.h"
+#include "rowaccess.h"
 #include "rowpage.h"
 #include "rowsource.h"
 #include "state/membership/member.h"
@@ -108,6 +110,8 @@ static void raise_begin(TableCursor *cursor, Bytes bytes);
 static void lower_end(TableCursor *cursor, Bytes bytes, bool is_included);
 static void narrow_to_pattern(TableCursor *cursor, Bytes pattern);
 static void narrow_number(RowScan *scan, char letter, int64_t number);
+static RowValue column_value(const TableCursor *c, uint32_t column);
+static RowValue find_label(const TableCursor *c, const RowLabel *label);
 static void give_value(sqlite3_context *context, const KvVersion *kv);
 static void give_bytes(sqlite3_context *context, const RowValue *value);
 static void give_text(sqlite3_context *context, const RowValue *value);
@@ -597,7 +601,7 @@ static int
 cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 {
 	const TableCursor *c = (const TableCursor *) cursor;
-	const RowValue *value = &c->row[column];
+	RowValue value;
 	char time[TIMETEXT_BYTES];
 
 	Assert(column <= (int) c->scan.source->ncolumns);
@@ -606,35 +610,70 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 		sqlite3_result_int64(context, c->scan.source->oid);
 		return SQLITE_OK;
 	}
-	switch (value->kind)
+	value = column_value(c, (uint32_t) column);
+	switch (value.kind)
 	{
 		case ROW_NULL:
 			sqlite3_result_null(context);
 			break;
 		case ROW_NUMBER:
 			if (c->scan.source->columns[column].type == PG_FLOAT8)
-				sqlite3_result_double(context, (double) value->number);
+				sqlite3_result_double(context, (double) value.number);
 			else
-				sqlite3_result_int64(context, value->number);
+				sqlite3_result_int64(context, value.number);
 			break;
 		case ROW_REAL:
-			sqlite3_result_double(context, value->real);
+			sqlite3_result_double(context, value.real);
 			break;
 		case ROW_TIME:
-			timetext_write(value->number, time);
+			timetext_write(value.number, time);
 			sqlite3_result_text(context, time, -1, SQLITE_TRANSIENT);
 			break;
 		case ROW_TEXT:
-			give_text(context, value);
+			give_text(context, &value);
 			break;
 		case ROW_BYTES:
-			give_bytes(context, value);
+			give_bytes(context, &value);
 			break;
 		case ROW_VALUE:
-			give_value(context, value->kv);
+			give_value(context, value.kv);
 			break;
 	}
 	return SQLITE_OK;
+}
+
+/* A value of the current row.  The column is counted from 0. */
+static RowValue
+column_value(const TableCursor *c, uint32_t column)
+{
+	const RowSource *source = c->scan.source;
+
+	for (size_t i = 0; i < lengthof(source->labels); i++)
+	{
+		if (source->labels[i].column == column + 1)
+			return find_label(c, &source->labels[i]);
+	}
+	return c->row[column];
+}
+
+/*
+ * The label of the current row's user, if the reader may see that user in the
+ * table users.  The cluster-wide tables cut long names, and a cut name may be
+ * another user's, so it gets no label.
+ */
+static RowValue
+find_label(const TableCursor *c, const RowLabel *label)
+{
+	const Bytes name = c->row[label->user_column - 1].bytes;
+	const Bytes text = usage_label(usage_of_user(c->scan.view->version, name));
+
+	if (text.len == 0 ||
+		(c->scan.source->is_cluster_wide && name.len == SLOT_USER_BYTES - 1) ||
+		(label->kind_column != 0 &&
+		 !bytes_equal_cstr(c->row[label->kind_column - 1].bytes, "user")) ||
+		!row_access_user(c->scan.view, name))
+		return row_literal(NULL);
+	return row_stored(text);
 }
 
 /* sqlexec_fail() knows the code of the error. */

@@ -113,6 +113,23 @@ typedef struct RowColumn
 	COLUMN(member, PG_TEXT, NOT_NULL, \
 		   "Name of the member that this row comes from.")
 
+/* The last column of a table that names a user; see RowSource.labels. */
+#define LABEL_COLUMN(COLUMN) \
+	COLUMN( \
+		label, PG_TEXT, NULLABLE, \
+		"The user's current label, as in users; NULL: none, or not visible.")
+
+/* Columns by their ROW_COLUMN_NUMBER; 0: none. */
+typedef struct RowLabel
+{
+	uint32_t column;
+	uint32_t user_column;
+	uint32_t kind_column; /* the name is a user's only if this says "user" */
+} RowLabel;
+
+#define ROW_LABEL(Row, label, user) \
+	{ROW_COLUMN_NUMBER(Row, label), ROW_COLUMN_NUMBER(Row, user)}
+
 typedef struct RowSource RowSource;
 
 /* One pass over a table. */
@@ -160,6 +177,12 @@ struct RowSource
 	bool has_stored_keys; /* RowView.on_scan is told of each scan */
 	bool is_sorted;		  /* by key_column; few rows share a key */
 	uint32_t usual_rows;  /* for SQLite's plans; 0: a few */
+
+	/*
+	 * The columns with the label of a user.  next() leaves them NULL, and
+	 * rowsource.c looks the label up when a query reads one.
+	 */
+	RowLabel labels[2];
 
 	/*
 	 * The table has the rows of all members, and next() gives those of this

@@ -50,7 +50,8 @@
 		   "When the certificate expires.") \
 	COLUMN( \
 		uses_old_password, PG_BOOL, NULLABLE, \
-		"Whether a token of any of its users depends on a retained password; NULL: unknown.")
+		"Whether a token of any of its users depends on a retained password; NULL: unknown.") \
+	LABEL_COLUMN(COLUMN)
 ROW_TYPE(SessionsRow, SESSIONS_COLUMNS);
 
 /*

@@ -33,7 +33,8 @@ typedef struct TokensScan
 	COLUMN(login_index, PG_INT8, NOT_NULL, "Log index of the login.") \
 	COLUMN( \
 		expires, PG_TIMESTAMPTZ, NOT_NULL, \
-		"When the token expires if it is not used again; a recent use may not be reflected yet.")
+		"When the token expires if it is not used again; a recent use may not be reflected yet.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(TokensRow, tokens_columns, TOKENS_COLUMNS);
 
 /*
@@ -74,6 +75,7 @@ const RowSource table_tokens = {
 	.oid = 20021,
 	.comment = "Simple tokens that are currently valid.",
 	ROW_COLUMNS(tokens_columns),
+	.labels = {ROW_LABEL(TokensRow, label, username)},
 	.usual_rows = 100,
 	.state_bytes = sizeof(TokensScan),
 	.next = tokens_next,
@@ -159,7 +161,8 @@ keys_of(RowScan *scan, const Denial *denial)
 		   "The issuer of that certificate.") \
 	COLUMN( \
 		unproved, PG_TEXT, NULLABLE, \
-		"If the certificate itself was rejected, its subject.  Anyone can present a certificate with this subject.")
+		"If the certificate itself was rejected, its subject.  Anyone can present a certificate with this subject.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(DenialsRow, denials_columns, DENIALS_COLUMNS);
 
 /* Add the client's certificate to a row of denials. */
@@ -230,6 +233,7 @@ const RowSource table_denials = {
 	.comment =
 		"The last ten denied requests and logins of each connection, on all members.",
 	ROW_COLUMNS(denials_columns),
+	.labels = {ROW_LABEL(DenialsRow, label, username)},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(DenialsScan),

@@ -71,7 +71,8 @@ typedef struct AccountsScan
 		"Memory that the account could have now, if larger accounts gave way; NULL: no account.") \
 	COLUMN( \
 		over_share, PG_BOOL, NULLABLE, \
-		"The account would lose connections if one more user claimed a full share; NULL: no account.")
+		"The account would lose connections if one more user claimed a full share; NULL: no account.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(AccountsRow, accounts_columns, ACCOUNTS_COLUMNS);
 
 static RowStep accounts_next(RowScan *scan, void *out);
@@ -99,6 +100,9 @@ const RowSource table_accounts = {
 	.comment =
 		"Connections, memory and fair share of each user or address, on all members.",
 	ROW_COLUMNS(accounts_columns),
+	.labels = {{ROW_COLUMN_NUMBER(AccountsRow, label),
+				ROW_COLUMN_NUMBER(AccountsRow, name),
+				ROW_COLUMN_NUMBER(AccountsRow, kind)}},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(AccountsScan),

@@ -35,7 +35,8 @@ typedef struct CredentialsScan
 		   "Whether DISCARD OLD PASSWORD would invalidate it; NULL: unknown.") \
 	COLUMN( \
 		fingerprint, PG_TEXT, NULLABLE, \
-		"The fingerprint that REVOKE TOKEN accepts.  Visible to its user, administrators and auditors.")
+		"The fingerprint that REVOKE TOKEN accepts.  Visible to its user, administrators and auditors.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(CredentialsRow, credentials_columns, CREDENTIALS_COLUMNS);
 
 static RowStep credentials_next(RowScan *scan, void *out);
@@ -50,6 +51,7 @@ const RowSource table_session_credentials = {
 	.oid = 20060,
 	.comment = "Credentials that open connections use, on all members.",
 	ROW_COLUMNS(credentials_columns),
+	.labels = {ROW_LABEL(CredentialsRow, label, username)},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(CredentialsScan),

@@ -53,7 +53,8 @@ keys_begin(RowScan *scan)
 		   "Lease that the key is attached to; 0: none.") \
 	ATTRIBUTION_COLUMNS(COLUMN) \
 	COLUMN(size, PG_INT8, NOT_NULL, \
-		   "Size of the value in bytes; the value is not read for this.")
+		   "Size of the value in bytes; the value is not read for this.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(KeysRow, keys_columns, KEYS_COLUMNS);
 
 /* The next row of keys.  It points into the store. */
@@ -87,6 +88,7 @@ const RowSource table_keys = {
 	.oid = 20001,
 	.comment = "Keys and their values.",
 	ROW_COLUMNS(keys_columns),
+	.labels = {ROW_LABEL(KeysRow, label, username)},
 	.has_stored_keys = true,
 	.key_column = ROW_COLUMN_NUMBER(KeysRow, key),
 	.is_sorted = true,
@@ -152,7 +154,8 @@ history_find(RowScan *scan)
 	ATTRIBUTION_COLUMNS(COLUMN) \
 	COLUMN(deleted, PG_BOOL, NOT_NULL, "Whether the change is a deletion.") \
 	COLUMN(compacted, PG_BOOL, NOT_NULL, \
-		   "Whether the state before the change has been compacted.")
+		   "Whether the state before the change has been compacted.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(HistoryRow, history_columns, HISTORY_COLUMNS);
 
 /* The next row of history: one put or deletion. */
@@ -195,6 +198,7 @@ const RowSource table_history = {
 	.oid = 20002,
 	.comment = "All changes to keys since the last compaction.",
 	ROW_COLUMNS(history_columns),
+	.labels = {ROW_LABEL(HistoryRow, label, username)},
 	.has_stored_keys = true,
 	.key_column = ROW_COLUMN_NUMBER(HistoryRow, key),
 	.is_sorted = true,

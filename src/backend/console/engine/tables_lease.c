@@ -80,7 +80,8 @@ is_leader(void)
 	COLUMN(keys, PG_INT8, NOT_NULL, "Number of keys that are attached to it.") \
 	COLUMN( \
 		owner, PG_TEXT, NULLABLE, \
-		"The user who created the lease; NULL: none, or a user that you are not permitted to see.")
+		"The user who created the lease; NULL: none, or a user that you are not permitted to see.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(LeasesRow, leases_columns, LEASES_COLUMNS);
 
 /* The next row of leases.  Only the leader shows the remaining time. */
@@ -120,6 +121,7 @@ const RowSource table_leases = {
 	.oid = 20008,
 	.comment = "Leases.",
 	ROW_COLUMNS(leases_columns),
+	.labels = {ROW_LABEL(LeasesRow, label, owner)},
 	.number_column = ROW_COLUMN_NUMBER(LeasesRow, id),
 	.usual_rows = 1000,
 	.state_bytes = sizeof(LeaseScan),

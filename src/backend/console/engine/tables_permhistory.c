@@ -16,7 +16,9 @@
 	COLUMN(statement, PG_TEXT, NOT_NULL, \
 		   "The effect, written as a statement.") \
 	COLUMN(target_user, PG_TEXT, NULLABLE, "The user named in the change.") \
-	COLUMN(target_role, PG_TEXT, NULLABLE, "The role named in the change.")
+	COLUMN(target_role, PG_TEXT, NULLABLE, "The role named in the change.") \
+	LABEL_COLUMN(COLUMN) \
+	COLUMN(target_label, PG_TEXT, NULLABLE, "The current label of target_user.")
 ROW_DEFINE(PermhistoryRow, permhistory_columns, PERMHISTORY_COLUMNS);
 
 /* The next change, for administrators and auditors. */
@@ -50,6 +52,8 @@ const RowSource table_permission_history = {
 	.oid = 20090,
 	.comment = "The latest changes to users, roles and credentials.",
 	ROW_COLUMNS(permhistory_columns),
+	.labels = {ROW_LABEL(PermhistoryRow, label, username),
+			   ROW_LABEL(PermhistoryRow, target_label, target_user)},
 	.usual_rows = 10000,
 	.state_bytes = sizeof(uint64_t),
 	.next = permhistory_next,

@@ -31,7 +31,8 @@ typedef struct WatchesScan
 	COLUMN( \
 		keys, PG_TEXT, NULLABLE, \
 		"The watched keys, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users.") \
-	COLUMN(since, PG_TIMESTAMPTZ, NOT_NULL, "When the watch began.")
+	COLUMN(since, PG_TIMESTAMPTZ, NOT_NULL, "When the watch began.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(WatchesRow, watches_columns, WATCHES_COLUMNS);
 
 /*
@@ -72,6 +73,7 @@ const RowSource table_watches = {
 	.oid = 20023,
 	.comment = "Client watches on all members, up to 500 per connection.",
 	ROW_COLUMNS(watches_columns),
+	.labels = {ROW_LABEL(WatchesRow, label, username)},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(WatchesScan),

@@ -168,6 +168,7 @@ const RowSource table_sessions = {
 	.oid = 20010,
 	.comment = "Client connections on all members.",
 	ROW_COLUMNS(sessions_columns),
+	.labels = {ROW_LABEL(SessionsRow, label, username)},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(ServerScan),

@@ -51,7 +51,8 @@
 	COLUMN(invalid, PG_INT8, NOT_NULL, \
 		   "Other refusals, such as for a lease that does not exist.") \
 	COLUMN(evicted, PG_INT8, NOT_NULL, \
-		   "Connections that were closed to make room for others.")
+		   "Connections that were closed to make room for others.") \
+	LABEL_COLUMN(COLUMN)
 ROW_DEFINE(TrafficTableRow, traffic_columns, TRAFFIC_COLUMNS);
 
 /* the position of the column that shows the total of each counter */
@@ -69,7 +70,7 @@ static const uint32_t total_columns[TRAFFIC_COUNTERS] = {
 	[TRAFFIC_INVALID] = TOTAL(invalid),
 	[TRAFFIC_EVICTED] = TOTAL(evicted),
 };
-static_assert(lengthof(traffic_columns) == TOTAL(requests) + TRAFFIC_COUNTERS,
+static_assert(TOTAL(label) == TOTAL(requests) + TRAFFIC_COUNTERS,
 			  "each counter has a column");
 
 static RowStep traffic_row(RowScan *scan, void *out);
@@ -82,6 +83,9 @@ const RowSource table_traffic = {
 	.comment =
 		"Requests, bytes and refusals of each user or address, on all members.",
 	ROW_COLUMNS(traffic_columns),
+	.labels = {{ROW_COLUMN_NUMBER(TrafficTableRow, label),
+				ROW_COLUMN_NUMBER(TrafficTableRow, name),
+				ROW_COLUMN_NUMBER(TrafficTableRow, kind)}},
 	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(uint32_t),
