@@ -154,7 +154,7 @@ def test_first_page():
     )
     TAP.like(
         browser.read('tr', 'All keys'),
-        r'^All keys\s+R\s+W\s+root\s+\d+ more can access only some of these keys \(\d+ can write\)\s+1 stored user\s',
+        r'^All keys\s+R\s+W\s+root\s+\d+ more can access only some of these keys \(\d+ can write\)\s+1 known user\s',
         'the first row does not present partial access as access to all keys',
     )
     browser.visit('users')
@@ -809,7 +809,7 @@ def test_credentials():
     browser.visit('users?user=outsider')
     browser.click('button', 'Enable')
     browser.confirm('Enable')
-    browser.find('h1', 'Users and roles')
+    browser.find('.empty', 'No such user')
     TAP.equal(
         company.admin.ask('SELECT name FROM users WHERE is_external'),
         [],

@@ -11,14 +11,15 @@ import {address, el, escaped, link} from './dom.js';
 import {
 	ALL_KEYS, bytesOf, covers, directoriesOf, intersection, overlaps, parseRange, quoteName, rangeText,
 } from './keyrange.js';
+import {loadLabels, userMatches, userText} from './labels.js';
 import {
-	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, grantToRole, grantToUser, grantsOfUser,
-	rangesWith, revokeFromRole,
+	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, expiryTimer, grantToRole, grantToUser,
+	grantsOfUser, rangesWith, revokeFromRole, usersOf,
 } from './permissions.js';
 import {TREE_SQL, arrowKeys, branchButton, leafLabel, treeOf} from './tree.js';
 import {
 	badge, button, count, dialog, empty, heading, keyName, listing, literal, muted, notice, panel, permission, plural,
-	queryPanel, roleLink, source, switcher, table, textInput, usageTime, userLink,
+	queryPanel, roleLink, source, switcher, table, textInput, usageTime, userLabel, userLink, userName,
 } from './widgets.js';
 
 const ACCESSES = ['READ', 'WRITE'];
@@ -49,18 +50,21 @@ export function show(parameters, signal) {
 	});
 	const grid = el('div.access');
 	const replace = arrowKeys(grid, 'tr');
+	const awaitExpiry = expiryTimer(signal);
 	let subjects = [];
 
 	async function load() {
-		const [results] = await Promise.all([query(ACCESS_SQL, {signal}), root.reload(signal)]);
+		const [results] = await Promise.all([query(ACCESS_SQL, {signal}), root.reload(signal), loadLabels()]);
 
+		awaitExpiry(results);
 		subjects = subjectsOf(modelOf(results), results[4], byUser, ageCheck(results[6]));
 		draw();
 		return {isUseUnknown: results[4].length > MAX_USES, isRbacOff: results[5].length > 0};
 	}
 
 	function draw() {
-		const wanted = subjects.filter(subject => subject.name.includes(filter.value));
+		const wanted = subjects.filter(subject =>
+			byUser ? userMatches(subject.name, filter.value) : subject.name.includes(filter.value));
 		const isWanted = item => filter.value === '' || item.more || reaching(wanted, item.range).length > 0;
 
 		addGrantedKeys(root, wanted.flatMap(subject => subject.grants));
@@ -114,7 +118,7 @@ function subjectsOf(model, usage, byUser, isOld) {
 	const sinceOf = name => model.users.get(name)?.known_since ?? null;
 	const start = [...model.users.keys()].map(sinceOf).filter(Boolean).sort((a, b) => a - b)[0];
 	const isKnown = usage.length <= MAX_USES && start !== undefined;
-	/* a module may give any role to a user who is not stored */
+	/* in data format 8, the roles that a module gives are not listed */
 	const ofOthers = [...uses].flatMap(([name, rows]) => model.users.has(name) ? [] : rows);
 
 	if (byUser) {
@@ -128,9 +132,9 @@ function subjectsOf(model, usage, byUser, isOld) {
 		.map(role => ({
 			...role,
 			uses: isKnown && user.seesAll ?
-				ofOthers.concat(role.memberships.flatMap(({username}) => uses.get(username) ?? [])) :
+				ofOthers.concat(usersOf(role).flatMap(name => uses.get(name) ?? [])) :
 				null,
-			isOld: () => [start, ...role.memberships.map(({username}) => sinceOf(username))]
+			isOld: () => [start, ...usersOf(role).map(sinceOf)]
 				.every(since => isOld(since, {role: role.name})),
 		}));
 }
@@ -175,17 +179,16 @@ function accessRow(item, title, wanted, subjects) {
 			})));
 }
 
-/* One or two texts on the stored users among these roles or users.  Modules may admit further users. */
+/* One or two texts on the known users among these roles or users.  Modules may admit further users. */
 function totalOf(subjects, range) {
-	const usersOf = list => new Set(list.flatMap(subject =>
-		subject.isUser ? subject.name : subject.memberships.map(row => row.username))).size;
-	const nwhole = usersOf(subjects.filter(subject => hasAll(subject, range)));
-	const npartial = usersOf(subjects) - nwhole;
+	const countUsers = list => new Set(list.flatMap(subject => subject.isUser ? subject.name : usersOf(subject))).size;
+	const nwhole = countUsers(subjects.filter(subject => hasAll(subject, range)));
+	const npartial = countUsers(subjects) - nwhole;
 
 	/* without enforcement, roles keep nobody out */
 	if (user.name === '' || user.warning)
 		return ['everybody'];
-	return [plural(nwhole, 'stored user'), ...npartial > 0 ? [`${count(npartial)} more in part`] : []];
+	return [plural(nwhole, 'known user'), ...npartial > 0 ? [`${count(npartial)} more in part`] : []];
 }
 
 /* Can the role or user read, or else write, every key of the range? */
@@ -257,12 +260,14 @@ function accessesOf({grants, uses, isOld}, range) {
 function cell(subject, node) {
 	const accesses = accessesOf(subject, node.range);
 	const words = accesses.map(wordsFor).join(', ');
+	const text = subject.isUser ? userText(subject.name) : subject.name;
 
-	return button([el('span.marks', accesses.map(mark)), el('bdi', subject.name)],
+	return button([el('span.marks', accesses.map(mark)), el('bdi', subject.name),
+		subject.isUser && userLabel(subject.name)],
 		() => explain(subject, node.range), 'cell', {
 			'data-id': JSON.stringify([node.id, subject.name]),
-			'aria-label': `${subject.name}, ${rangeText(node.range)}: ${words}`,
-			title: `${subject.name}: ${words}`,
+			'aria-label': `${text}, ${rangeText(node.range)}: ${words}`,
+			title: `${text}: ${words}`,
 		});
 }
 
@@ -302,7 +307,7 @@ function whoHasAccess(range) {
 			['Role and permission', entry => ways(entry.rows), '', entry => entry.rows[0].role],
 		], users, muted('Nobody.')),
 		compacting && [el('h3', 'Can remove earlier values by compaction'),
-			el('p.chips', compacting.map(row => userLink(row.user)))]];
+			el('p.chips', compacting.map(row => el('span', userLink(row.user))))]];
 	}
 
 	dialog(['Who has access to ', literal(rangeText(range))], (close, signal) => el('div.body', list.filter,
@@ -312,7 +317,7 @@ function whoHasAccess(range) {
 /* ---- the explanation of a cell ---- */
 
 function explain(subject, range) {
-	const title = [subject.isUser ? 'User ' : 'Role ', el('bdi.name', subject.name), ' on ',
+	const title = [subject.isUser ? ['User ', userName(subject.name)] : ['Role ', el('bdi.name', subject.name)], ' on ',
 		literal(rangeText(range))];
 
 	dialog(title, (close, signal) => el('div.body',
@@ -373,8 +378,8 @@ function explainRole(name, range, signal) {
 					['', grant => mayChange && grant !== SNAPSHOT &&
 						button('Revoke…', () => revokeFromRole(grant)), 'actions'],
 				], role.grants.filter(grant => overlaps(grant.range, range)), muted('None.')),
-				el('h3', plural(role.memberships.length, 'user')),
-				el('p.chips', role.memberships.map(({username}) => userLink(username))),
+				el('h3', plural(usersOf(role).length, 'user')),
+				el('p.chips', usersOf(role).map(holder => el('span', userLink(holder)))),
 			];
 		},
 	});

@@ -10,7 +10,7 @@ import {el, put} from './dom.js';
 import {quote} from './keyrange.js';
 import {
 	badge, button, dialog, failure, literal, loading, muted, notice, permission, sentence, statement,
-	table, toast, usageTime,
+	table, toast, usageTime, userName,
 } from './widgets.js';
 
 /* a dry run waits until the user has stopped typing */
@@ -138,7 +138,7 @@ function effectsOf(rows) {
 		['User and keys', row => literal(row.line.replace(/^-- [a-z ]+: /, ''))],
 	] : [
 		['Effect', row => level(row.effect)],
-		['User', row => el('bdi.name', row.username ?? `no user, at ${row.address}`)],
+		['User', row => row.username === null ? `no user, at ${row.address}` : userName(row.username)],
 		['Access', row => permission(row.access, row.keys)],
 		['Last used', row => usageTime(row.last_used)],
 	];

@@ -7,9 +7,11 @@
  */
 import {query, user} from './api.js';
 import {confirmChange, withPassword} from './change.js';
-import {address, el} from './dom.js';
+import {el} from './dom.js';
 import {bytesOf, quote, quoteName} from './keyrange.js';
-import {checkbox, field, literal, notice, passwordFields, plural, select, textInput, warnings} from './widgets.js';
+import {
+	checkbox, field, literal, notice, passwordFields, plural, select, textInput, userName, warnings,
+} from './widgets.js';
 
 /* the table sessions keeps so many bytes of an issuer (common/certid.h) */
 const ISSUER_BYTES = 255;
@@ -55,18 +57,16 @@ export async function discardOldPassword(name) {
 }
 
 /* Disable a user who can log in, or enable one who cannot. */
-export function switchLogin({name, can_login: canLogin, is_external: isExternal}) {
+export function switchLogin({name, can_login: canLogin}) {
 	const verb = canLogin ? 'Disable' : 'Enable';
 
 	confirmChange({
-		title: `${verb} a user`,
+		title: [`${verb} the user `, userName(name)],
 		text: canLogin ? 'All tokens are revoked, and every kind of login is refused. The user keeps all roles.' :
 			'The user can log in again. Tokens that this server issued earlier remain invalid.',
 		make: () => ({sql: `ALTER USER ${quoteName(name)} ${canLogin ? 'NOLOGIN' : 'LOGIN'}`}),
 		verb,
 		isRemoval: canLogin,
-		/* an external user has a page only while disabled */
-		onDone: isExternal ? () => location.hash = address('users') : undefined,
 	});
 }
 

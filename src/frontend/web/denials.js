@@ -8,13 +8,14 @@
  */
 import {query, user} from './api.js';
 import {el} from './dom.js';
-import {bytesOf, covers, directoriesOf, parseRange, prefixRange, quoteName} from './keyrange.js';
+import {bytesOf, covers, directoriesOf, parseRange, prefixRange} from './keyrange.js';
 import {
-	PERMISSIONS_SQL, arrange, grantRole, grantToUser, grantsOfUser, rangesWith, waysToGrant,
+	PERMISSIONS_SQL, arrange, grantRole, grantToUser, grantsOfUser, obstacleToGrants, rangesWith, roleGrant,
+	waysToGrant,
 } from './permissions.js';
 import {
 	badge, button, count, empty, heading, listing, literal, muted, panel, permission, sentence, source, table,
-	time, userLink, warnings,
+	time, userLink, userName, warnings,
 } from './widgets.js';
 
 const POLL_MS = 2000;
@@ -68,8 +69,7 @@ function render(list, [denials, totals, permissions]) {
 		['When', row => time(row.at), 'tight', row => row.at],
 		['Times', row => timesOf(row, deniedOf.get(row.username)), 'number', row => row.times],
 		['Who', row => [
-			model.users.has(row.username) || row.username === '' ? userLink(row.username) :
-				el('bdi.name', row.username),
+			model.users.has(row.username) || row.username === '' ? userLink(row.username) : userName(row.username),
 			sourcesOf(row),
 		], '', row => row.username],
 		['Request and reason', row => [
@@ -141,17 +141,16 @@ function obstacleTo(model, row) {
 		return 'No single grant would help.';
 	if (row.missing_role === 'root')
 		return 'Only administrators may do this.';
-	return undefined;
+	return obstacleToGrants(model.users.get(row.username));
 }
 
 function remedyByRole(model, row) {
-	const {is_admin: isAdmin, memberships} = model.users.get(row.username);
+	const denied = model.users.get(row.username);
 
-	if (isAdmin || memberships.some(({role}) => role === row.missing_role))
+	if (denied.is_admin || denied.memberships.some(({role}) => role === row.missing_role))
 		return badge('ok', 'granted since');
-	return proposal(row, `Grant the role ${row.missing_role}`,
-		`GRANT ${quoteName(row.missing_role)} TO ${quoteName(row.username)}`,
-		() => grantRole([row.missing_role], [row.username]));
+	return proposal(row, `Grant the role ${row.missing_role}`, roleGrant(row.missing_role, denied).sql,
+		() => grantRole([row.missing_role], [denied]));
 }
 
 function remedyByKeys(model, row) {
@@ -175,7 +174,8 @@ function remedyByKeys(model, row) {
 /* A user who has to ask for the grant gets its statements, to pass them on. */
 function proposal(row, label, sql, onclick) {
 	return [
-		user.seesAll ? el('bdi', label) : el('code', sql.split(/(?<=;)\n(?=GRANT )/).map(line => el('span', line))),
+		user.seesAll ? el('bdi', label) :
+			el('code', sql.split(/(?<=;)\n(?=GRANT |CREATE )/).map(line => el('span', line))),
 		!user.seesAll && el('small', 'Ask an administrator.'),
 		user.isAdmin && button('Grant…', onclick, '', {'data-id': JSON.stringify([row.username, row.rpc, row.keys])}),
 	];

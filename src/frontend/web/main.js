@@ -14,13 +14,14 @@ import * as cluster from './cluster.js';
 import * as denials from './denials.js';
 import {el, link, put} from './dom.js';
 import * as keys from './keys.js';
+import {loadLabels} from './labels.js';
 import * as leases from './leases.js';
 import * as load from './load.js';
 import {enableAuthentication} from './permissions.js';
 import * as sessions from './sessions.js';
 import * as sql from './sql.js';
 import * as users from './users.js';
-import {button, empty, failure, field, heading, icon, notice, sentence, textInput} from './widgets.js';
+import {button, empty, failure, field, heading, icon, notice, sentence, textInput, userLabel} from './widgets.js';
 
 const VIEWS = new Map([
 	['access', ['Access', access]],
@@ -97,6 +98,7 @@ function brand() {
 function showFrame() {
 	const links = [...VIEWS].map(([name, [title]]) => link(name, {}, icon(name), navLabel(title)));
 	const member = el('small');
+	const account = el('div.self');
 	const banners = el('div.banners');
 	const content = el('div.view');
 	let lifetime;
@@ -116,6 +118,15 @@ function showFrame() {
 		scrollTo(0, 0);
 	}
 
+	async function showAccount() {
+		const draw = () =>
+			put(account, el('bdi.name', {title: user.name}, user.name || 'No login'), userLabel(user.name));
+
+		draw();
+		await loadLabels();
+		draw();
+	}
+
 	function showBanners() {
 		document.body.classList.toggle('idle', isIdle());
 		put(banners,
@@ -128,17 +139,18 @@ function showFrame() {
 	/* the views show a server that does not answer */
 	async function renew() {
 		if (!isIdle())
-			await logIn({}).catch(() => {});
+			await logIn({}).then(showAccount, () => {});
 		showBanners();
 	}
 
 	put(document.body,
 		el('aside.side', brand(), el('nav', {'aria-label': 'Views'}, links), el('div.account',
-			el('div', el('bdi.name', user.name || 'No login'), member),
+			el('div', account, member),
 			button(icon('theme'), switchTheme, 'quiet', {'aria-label': 'Switch between light and dark'}),
 			hasToken() && button('Log out', logOut, 'quiet', {title: 'Sends LOGOUT, unless you logged in with a token'}))),
 		el('main', banners, content),
 		el('div.toasts', {role: 'status'}));
+	showAccount();
 	showBanners();
 	showView();
 	addEventListener('hashchange', showView);

@@ -6,13 +6,14 @@
  * What is computed here only arranges the page.  The server decides, and
  * EXPLAIN ACCESS also knows HBA rules and the policies of modules.
  */
-import {query, serverNow, user as reader} from './api.js';
+import {isIdle, query, serverNow, user as reader} from './api.js';
 import {confirmChange, confirmRemoval, explained, withPassword} from './change.js';
-import {el} from './dom.js';
+import {el, put} from './dom.js';
 import {
 	ALL_KEYS, bytesOf, covers, keyRange, overlaps, parseRange, prefixRange, quote, quoteName, rangeText,
 } from './keyrange.js';
-import {field, passwordFields, plural, select, textInput} from './widgets.js';
+import {labelOf, userMatches, userText} from './labels.js';
+import {field, notice, passwordFields, plural, select, setChoices, textInput, userLabel, userName} from './widgets.js';
 
 export const PREDEFINED_ROLES = new Map([
 	['root', 'everything'],
@@ -25,9 +26,9 @@ export const PREDEFINED_ROLES = new Map([
 ]);
 
 export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, last_login, last_used, known_since,
-  has_old_password, old_password_until, is_external FROM users;
+  has_old_password, old_password_until, is_external, is_stored, is_qualified, last_seen FROM users;
 SELECT name FROM roles;
-SELECT username, role, valid_until FROM memberships;
+SELECT username, role, valid_until, origin FROM memberships;
 SELECT role, access, keys FROM permissions`;
 
 /* When each user or role was created, and when it last got a role or a permission. */
@@ -36,12 +37,15 @@ WHERE statement LIKE 'CREATE %' OR statement LIKE 'GRANT %' GROUP BY target_user
 
 /* access is marked as unused only after so long, because some jobs run weekly */
 const UNUSED_AFTER_MS = 7 * 24 * 60 * 60 * 1000;
+/* the page knows the server's time only to about a second */
+const EXPIRY_CHECK_MS = 1000;
+const EXPIRY_RETRY_MS = 5000;
 
 /*
  * The results of PERMISSIONS_SQL as two maps by name:
  *
- *  users   the row of the table, and memberships: [{role, valid_until}]
- *  roles   {name, grants: [{role, access, range}], memberships: [{username, valid_until}]}
+ *  users   the row of the table, and memberships: [{role, valid_until, origin}]
+ *  roles   {name, grants: [{role, access, range}], memberships: [{username, valid_until, origin}]}
  */
 export function arrange([userRows, roleRows, memberships, permissions]) {
 	const users = new Map(userRows.map(row => [row.name, {...row, memberships: []}]));
@@ -63,6 +67,32 @@ export function arrange([userRows, roleRows, memberships, permissions]) {
 	for (const row of permissions)
 		role(row.role).grants.push({role: row.role, access: row.access, range: parseRange(row.keys)});
 	return {users, roles};
+}
+
+/* The names of a role's users.  A user who has the role from both origins has two memberships. */
+export function usersOf(role) {
+	return [...new Set(role.memberships.map(row => row.username))];
+}
+
+/*
+ * Returns a function that takes the results of PERMISSIONS_SQL.  When the first of
+ * their temporary roles expires, all panels load again, until the role is gone.
+ */
+export function expiryTimer(signal) {
+	let dueMs = Infinity;
+	const timer = setInterval(() => {
+		if (serverNow() < dueMs || isIdle() || document.hidden)
+			return;
+		dueMs = serverNow() + EXPIRY_RETRY_MS;
+		dispatchEvent(new Event('changed'));
+	}, EXPIRY_CHECK_MS);
+
+	signal.addEventListener('abort', () => clearInterval(timer));
+	return ([, , memberships]) => {
+		const endMs = memberships.reduce((first, row) => Math.min(first, row.valid_until ?? Infinity), Infinity);
+
+		dueMs = endMs > serverNow() ? endMs + EXPIRY_CHECK_MS : serverNow() + EXPIRY_RETRY_MS;
+	};
 }
 
 /*
@@ -98,7 +128,7 @@ export function rangesWith(grants, access) {
 
 /*
  * Returns mayWrite(range), which says whether to offer changes of keys that the
- * user sees; without a range, of any key.  Where stored roles do not explain the
+ * user sees; without a range, of any key.  Where the listed roles do not explain the
  * user's access, a module or permissive mode decides, and changes are offered.
  */
 export async function writeCheck(signal) {
@@ -116,26 +146,54 @@ export async function writeCheck(signal) {
 
 /* ---- giving a user access to keys ---- */
 
+/* Why the page offers no grants to this row of users; undefined if it does. */
+export function obstacleToGrants({is_external: isExternal, is_qualified: isQualified}) {
+	return isExternal && !isQualified ? 'This user gets roles only from the source, because the name is not ' +
+		'qualified. Storing a user with this name would lock the person out. Assign the role at the source, or ' +
+		'let the map give its names a prefix.' : undefined;
+}
+
+/* The statements, after a CREATE USER if this row of users needs one.  Throws if that would lock the user out. */
+export function storing(user, sql) {
+	if (user === undefined || obstacleToGrants(user))
+		throw new Error(user === undefined ? 'the user no longer exists' : obstacleToGrants(user));
+	return user.is_stored ? sql : `CREATE USER IF NOT EXISTS ${quoteName(user.name)};\n${sql}`;
+}
+
 /*
- * The ways to give a stored user an access, as {label, make(access, range)}.
- * The first one is for this user alone.  Only a role's name can tell that,
- * because a module may give any role to users who are not stored.
+ * The change that gives a role to this row of users, as {sql, dryRun}.  EXPLAIN GRANT
+ * needs a stored user, so for others the dry run plans a file instead.
+ */
+export function roleGrant(role, user, until) {
+	const sql = `GRANT ${quoteName(role)} TO ${quoteName(user.name)}` + (until ? ` UNTIL ${quote(until)}` : '');
+	const file = `MANAGE USERS LIKE ${quote(user.name.replace(/[%_\\]/g, '\\$&'))}; ` +
+		`CREATE USER ${quoteName(user.name)} IN ROLE ${quoteName(role)}`;
+
+	return user.is_stored && !obstacleToGrants(user) ? explained(sql) :
+		{sql: storing(user, sql), dryRun: `EXPLAIN APPLY PERMISSIONS ${quote(file)}`};
+}
+
+/*
+ * The ways to give a user an access, as {label, make(access, range)}.  The first
+ * one is for this user alone.  Only a role's name can tell that, because a module
+ * may give any role to users who have not been seen yet.
  */
 export function waysToGrant(model, name, access, range) {
-	const own = model.users.get(name).memberships.map(({role}) => model.roles.get(role))
+	const user = model.users.get(name);
+	const own = [...new Set(user.memberships.map(({role}) => model.roles.get(role)))]
 		.filter(role => !PREDEFINED_ROLES.has(role.name));
-	const isPersonal = role => role.memberships.length === 1 &&
+	const isPersonal = role => role.memberships.length === 1 && role.memberships[0].origin === 'granted' &&
 		[name, roleNameFor(name)].includes(role.name.replace(/(?<=_role)\d+$/, ''));
 	const fitting = [...model.roles.values()].filter(role => !own.includes(role) &&
 		!PREDEFINED_ROLES.has(role.name) && covers(rangesWith(role.grants, access), range));
 
 	return [
 		...own.filter(isPersonal).map(extendRole),
-		addRole(name, unusedRoleName(model, name)),
+		addRole(user, unusedRoleName(model, name)),
 		...own.filter(role => !isPersonal(role)).map(extendRole),
 		...fitting.map(role => ({
 			label: `Grant the role ${role.name}, with all of its permissions`,
-			make: () => explained(`GRANT ${quoteName(role.name)} TO ${quoteName(name)}`),
+			make: () => roleGrant(role.name, user),
 		})),
 	];
 }
@@ -151,7 +209,7 @@ export async function grantToUser(name, access, ranges) {
 	const way = select(ways.map(({label}, i) => [i, label]));
 
 	confirmChange({
-		title: ['Let ', el('bdi.name', name), ` ${access.toLowerCase()}`],
+		title: ['Let ', userName(name), ` ${access.toLowerCase()}`],
 		fields: [field('Keys', keys), field('Role', way)],
 		make: () => ways[way.value].make(access, ranges[keys.value]),
 		verb: 'Grant',
@@ -159,7 +217,7 @@ export async function grantToUser(name, access, ranges) {
 }
 
 function extendRole(role) {
-	const others = role.memberships.length - 1;
+	const others = usersOf(role).length - 1;
 
 	return {
 		label: `Extend the role ${role.name}` + (others > 0 ? `, shared with ${plural(others, 'other user')}` : ''),
@@ -168,7 +226,13 @@ function extendRole(role) {
 }
 
 function addRole(user, role) {
-	return {label: `Create the role ${role}`, make: (access, range) => newRole(user, role, [{access, range}])};
+	function make(access, range) {
+		const {sql, dryRun} = newRole(user.name, role, [{access, range}]);
+
+		return {sql: storing(user, sql), dryRun};
+	}
+
+	return {label: `Create the role ${role}`, make};
 }
 
 /*
@@ -228,22 +292,67 @@ export function revokeFromRole({role, access, range}) {
 		`REVOKE ${access} ON ${rangeText(range)} FROM ${quoteName(role)}`);
 }
 
-/* roles, users: to choose from; the first ones are proposed. */
+/* roles: names, and users: rows of users, to choose from; the first ones are proposed. */
 export function grantRole(roles, users) {
 	const role = select(roles.map(name =>
 		[name, PREDEFINED_ROLES.has(name) ? `${name}: ${PREDEFINED_ROLES.get(name)}` : name]));
-	const name = select(users);
-	const until = select([['', 'No expiration'], '1 hour', '8 hours', '7 days', '30 days']);
+	const who = userFields(users);
+	const until = expiryFields();
 
 	confirmChange({
 		title: 'Grant a role',
-		fields: [field('Role', role), field('User', name), field('For', until)],
-		make: () => role.value && name.value ?
-			explained(`GRANT ${quoteName(role.value)} TO ${quoteName(name.value)}` +
-				(until.value && ` UNTIL ${quote(until.value)}`)) :
-			null,
+		fields: [field('Role', role), who.fields, until.fields],
+		make: () => role.value && who.value() && until.value() !== null ?
+			roleGrant(role.value, who.value(), until.value()) : null,
 		verb: 'Grant',
 	});
+}
+
+/* The choice among rows of users, with a search if there are several.  value() is undefined if none matches. */
+function userFields(users) {
+	const search = textInput({type: 'search', placeholder: 'Name or label', oninput: narrow});
+	const choice = select([]);
+	const chosen = el('div');
+	const value = () => users[choice.value];
+
+	function narrow() {
+		setChoices(choice, users.flatMap(({name}, i) => userMatches(name, search.value) ? [[i, userText(name)]] : []));
+		describe();
+	}
+
+	/* a narrow select cuts off the label, so it is repeated */
+	function describe() {
+		const name = value()?.name;
+
+		put(chosen, name === undefined ? notice('info', 'No user matches the search.') :
+			labelOf(name)?.label_is_ambiguous ? notice('warning', userName(name),
+				el('p', 'Another user has this label or name. Check the name at the source before you grant a role.')) :
+			userLabel(name));
+	}
+
+	choice.addEventListener('input', describe);
+	narrow();
+	return {fields: [users.length > 1 && field('Search', search), field('User', choice), chosen], value};
+}
+
+/* value() is the text for UNTIL: '' for a permanent grant, and null while the time is incomplete. */
+function expiryFields() {
+	const period = select([['', 'No expiration'], '1 hour', '2 hours', '8 hours', '7 days', '30 days',
+		['time', 'Until a time…']]);
+	const time = el('input', {type: 'datetime-local', step: 1});
+	const timeField = field('Until', time, `In your time zone, ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);
+
+	function value() {
+		const date = new Date(time.value);
+
+		if (period.value !== 'time')
+			return period.value;
+		return isNaN(date) ? null : date.toISOString().replace(/T(.{8}).*/, ' $1+00');
+	}
+
+	timeField.hidden = true;
+	period.addEventListener('input', () => timeField.hidden = period.value !== 'time');
+	return {fields: [field('For', period), timeField], value};
 }
 
 export function revokeRole({role, username}) {

@@ -9,7 +9,7 @@ import {el} from './dom.js';
 import {quote} from './keyrange.js';
 import {
 	badge, button, count, empty, heading, listSwitcher, listing, literal, muted, queryPanel, size, time, timestamp,
-	userLink,
+	userLink, userName,
 } from './widgets.js';
 
 const POLL_MS = 5000;
@@ -109,7 +109,7 @@ export function show(parameters, signal) {
 function kill({id, username, address}) {
 	confirmChange({
 		title: 'End a session',
-		text: ['The connection of ', el('bdi.name', username || 'a client without a user'),
+		text: ['The connection of ', username ? userName(username) : 'a client without a user',
 			` from ${address} is closed. Its token remains valid, so the client can connect again.`],
 		make: () => ({sql: `KILL SESSION ${quote(id)}`}),
 		verb: 'End session',

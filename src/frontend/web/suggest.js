@@ -9,9 +9,9 @@ import {query, user} from './api.js';
 import {confirmChange} from './change.js';
 import {el, put} from './dom.js';
 import {covers, parseRange, quoteName} from './keyrange.js';
-import {PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, newRole, unusedRoleName} from './permissions.js';
+import {PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, newRole, storing, unusedRoleName} from './permissions.js';
 import {
-	badge, button, count, empty, literal, muted, notice, plural, queryPanel, select, sentence, table,
+	badge, button, count, empty, literal, muted, notice, plural, queryPanel, select, sentence, table, userName,
 } from './widgets.js';
 
 /* The choices of a row, besides the text of a directory that all its groups have. */
@@ -198,17 +198,18 @@ function noteFor(row, grants) {
 
 /* The role gets a new name, because an existing role would keep its wider grants. */
 async function createRole(name, grants) {
-	const role = unusedRoleName(arrange(await query(PERMISSIONS_SQL)), name);
+	const model = arrange(await query(PERMISSIONS_SQL));
+	const role = unusedRoleName(model, name);
 	const onKeys = grants.filter(({range}) => range !== null);
 	const predefined = grants.filter(({range}) => range === null).map(({access}) => access);
 	const {sql, dryRun} = onKeys.length > 0 ? newRole(name, role, onKeys) : {};
 	const more = predefined.map(other => `GRANT ${quoteName(other)} TO ${quoteName(name)}`);
 
 	confirmChange({
-		title: ['A new role for ', el('bdi.name', name)],
+		title: ['A new role for ', userName(name)],
 		text: 'The user keeps all present roles until you revoke them.' +
 			(dryRun && more.length > 0 ? ' The dry run does not include the predefined roles.' : ''),
-		make: () => ({sql: [sql ?? [], more].flat().join(';\n'), dryRun}),
+		make: () => ({sql: storing(model.users.get(name), [sql ?? [], more].flat().join(';\n')), dryRun}),
 		verb: 'Create',
 	});
 }

@@ -8,19 +8,20 @@ import {discardOldPassword, fingerprintText, revokeToken, setPassword, switchLog
 import {address, el, put} from './dom.js';
 import {parseRange, quote, quoteName, rangeText} from './keyrange.js';
 import {
-	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, grantRole, grantToRole, revokeFromRole,
-	revokeRole,
+	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, expiryTimer, grantRole, grantToRole,
+	obstacleToGrants, revokeFromRole, revokeRole, usersOf,
 } from './permissions.js';
 import {suggestion} from './suggest.js';
 import {
 	author, badge, button, count, empty, facts, field, heading, listSwitcher, listing, literal, muted, notice,
 	passwordFields, permission, queryPanel, roleLink, section, table, textInput, time, timestamp, usageTime, userLink,
+	userLabel, userName,
 } from './widgets.js';
 
 const USERS_SQL = `${PERMISSIONS_SQL};\n${GRANTED_SQL}`;
 
 const USER_SQL = `${PERMISSIONS_SQL};
-SELECT role, access, keys, last_used, used_access, is_approximate, known_since
+SELECT DISTINCT role, access, keys, last_used, used_access, is_approximate, known_since
 FROM effective_permissions WHERE username = $1;
 SELECT fingerprint, source, expires FROM tokens WHERE username = $1;
 ${GRANTED_SQL}`;
@@ -28,7 +29,8 @@ ${GRANTED_SQL}`;
 const ROLE_SQL = `${PERMISSIONS_SQL};
 SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys`;
 
-const HISTORY_SQL = 'SELECT number, at, username, author_kind, statement FROM permission_history ORDER BY number DESC';
+const HISTORY_SQL = `SELECT number, at, username, author_kind, statement, target_user
+FROM permission_history ORDER BY number DESC`;
 
 export function show(parameters, signal) {
 	if (parameters.has('user'))
@@ -49,28 +51,53 @@ function showList(name, signal) {
 	const current = lists.get(name) ?? lists.get('users');
 	const {sql, draw, action} = current;
 	const list = listing();
+	const awaitExpiry = expiryTimer(signal);
+
+	function render(...results) {
+		if (sql !== HISTORY_SQL)
+			awaitExpiry(results);
+		return draw(list, results);
+	}
 
 	return [
 		heading('Users and roles', user.seesAll ? 'A user has roles, and a role has permissions on keys.' :
 			'You see yourself and your roles. Administrators and auditors see all users and roles.',
 			list.filter, user.isAdmin && action && button(...action, 'primary')),
 		listSwitcher('users', lists, current),
-		el('section.card', queryPanel({sql, render: (...results) => draw(list, results), signal})),
+		el('section.card', queryPanel({sql, render, signal})),
 	];
 }
 
 function userTable(list, results) {
 	const isOld = ageCheck(results[4]);
+	const users = [...arrange(results).users.values()];
 
 	return list.show([
 		['User', row => [userLink(row.name), !row.can_login && el('div', disabledBadge()),
 			row.has_old_password && el('small', 'old password retained'),
-			!row.has_password && el('small', row.is_external ? 'external user' : 'no password')], '', row => row.name],
-		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
-			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
-		['Last login', row => usageTime(row.last_login, 'none'), 'tight', row => row.last_login],
+			!row.has_password && el('small', row.is_stored ? 'no password' : 'not stored')], 'person', row => row.name],
+		['Granted roles', row => roleChips(row, 'granted')],
+		users.some(row => row.is_external || row.memberships.some(isFromSource)) &&
+			['From the source', row => roleChips(row, 'source')],
+		['Last login', row => usageTime(lastLogin(row), 'none'), 'tight', lastLogin],
 		['Last request', row => lastUse(row, isOld, {user: row.name}), 'tight', row => row.last_used],
-	], [...arrange(results).users.values()], empty('No users'));
+	], users, empty('No users'));
+}
+
+/* The token of another issuer needs no login, so its acceptance counts as one. */
+function lastLogin({last_login: login, last_seen: seen}) {
+	return seen > login ? seen : login;
+}
+
+function isFromSource({origin}) {
+	return origin === 'source';
+}
+
+function roleChips({memberships}, origin) {
+	const held = memberships.filter(row => row.origin === origin);
+
+	return held.length > 0 && el('span.chips', held.map(({role, valid_until: until}) =>
+		el('span', roleLink(role), until && muted(' ends ', time(until)))));
 }
 
 function roleTable(list, results) {
@@ -82,7 +109,8 @@ function roleTable(list, results) {
 			role.grants.slice(0, SHOWN).map(grant => el('div', grantText(grant))),
 			role.grants.length > SHOWN && el('small', `and ${count(role.grants.length - SHOWN)} more`),
 		]],
-		[user.seesAll ? 'Stored users' : 'Users that you may see', role => count(role.memberships.length), 'number', role => role.memberships.length],
+		[user.seesAll ? 'Known users' : 'Users that you may see', role => count(usersOf(role).length), 'number',
+			role => usersOf(role).length],
 	], [...arrange(results).roles.values()], empty('No roles'));
 }
 
@@ -90,7 +118,7 @@ function historyTable(list, [changes]) {
 	return list.show([
 		['When', row => timestamp(row.at), 'tight', row => row.number],
 		['Who', author, 'who', row => row.username],
-		['Change', row => literal(row.statement)],
+		['Change', row => [literal(row.statement), userLabel(row.target_user)]],
 	], changes, empty('No changes are recorded'));
 }
 
@@ -125,8 +153,9 @@ function lastUse({last_used: last, known_since: since}, isOld, subject) {
 function membershipTable(memberships, nameColumn, whenEmpty) {
 	return table([
 		nameColumn,
-		['Ends', row => time(row.valid_until, 'never')],
-		['', row => user.isAdmin && button('Revoke…', () => revokeRole(row)), 'actions'],
+		['Origin', row => isFromSource(row) ? 'from the source' : 'granted'],
+		['Ends', row => isFromSource(row) ? muted('when the source removes it') : time(row.valid_until, 'never')],
+		['', row => user.isAdmin && !isFromSource(row) && button('Revoke…', () => revokeRole(row)), 'actions'],
 	], memberships, empty(whenEmpty));
 }
 
@@ -135,6 +164,8 @@ function membershipTable(memberships, nameColumn, whenEmpty) {
 function showUser(name, signal) {
 	const actions = el('div.actions');
 	const suggested = el('div');
+	const title = el('span', userName(name));
+	const awaitExpiry = expiryTimer(signal);
 	const drop = () => confirmRemoval('Drop a user', 'Drop', `DROP USER ${quoteName(name)}`,
 		() => location.hash = address('users'));
 
@@ -143,6 +174,8 @@ function showUser(name, signal) {
 		const maySetPassword = user.isAdmin || (name === user.name && !row?.has_old_password &&
 			row?.memberships.some(({role}) => role === 'clav_password'));
 
+		awaitExpiry(results);
+		put(title, userName(name));
 		put(actions, row?.has_password && maySetPassword && button('Set password…', () => setPassword(row)),
 			!row && user.isAdmin && button('Disable…', () => switchLogin({name, can_login: true})),
 			row && user.isAdmin && [
@@ -150,7 +183,7 @@ function showUser(name, signal) {
 					button(row.can_login ? 'Disable…' : 'Enable…', () => switchLogin(row)),
 				!row.is_external && (name !== 'root' || user.name === '') && button('Drop…', drop),
 			]);
-		if (!row?.last_used)
+		if (!row?.last_used || obstacleToGrants(row))
 			put(suggested);
 		else if (user.seesAll && suggested.childElementCount === 0)
 			put(suggested, section('Suggested role', suggestion(name, signal)));
@@ -158,7 +191,7 @@ function showUser(name, signal) {
 	}
 
 	return [
-		heading(['User ', el('bdi.name', name)], null, actions),
+		heading(['User ', title], null, actions),
 		queryPanel({sql: USER_SQL, parameters: [name], signal, render}),
 		suggested,
 		historyOf('target_user', name, signal),
@@ -172,9 +205,9 @@ function userPage(name, results) {
 	const row = model.users.get(name);
 
 	if (row === undefined)
-		return el('section.card', empty('No such user', 'The user is not stored, or you may not see it.'));
+		return el('section.card', empty('No such user', 'The user is not known, or you may not see it.'));
 	const lacking = [...new Set([...model.roles.keys(), ...PREDEFINED_ROLES.keys()])]
-		.filter(role => !row.memberships.some(held => held.role === role))
+		.filter(role => !row.memberships.some(held => held.role === role && !isFromSource(held)))
 		.sort((a, b) => PREDEFINED_ROLES.has(a) - PREDEFINED_ROLES.has(b) || (a === 'root') - (b === 'root'));
 
 	return [
@@ -182,9 +215,13 @@ function userPage(name, results) {
 			row.old_password_until && [', and expires ', time(row.old_password_until)], '. ',
 			user.isAdmin && button('Discard…', () => discardOldPassword(name)))),
 		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
-			['Last login', usageTime(row.last_login, 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
-		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
-			user.isAdmin && !row.is_external && button('Grant a role…', () => grantRole(lacking, [name]))),
+			['Last login', usageTime(lastLogin(row), 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
+		section('Roles', [
+			membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
+			row.memberships.some(isFromSource) && el('p.small',
+				'Roles from the source are shown as they were last seen. Only the source can take them away.'),
+			user.isAdmin && obstacleToGrants(row) && notice('info', obstacleToGrants(row)),
+		], user.isAdmin && !obstacleToGrants(row) && button('Grant a role…', () => grantRole(lacking, [row]))),
 		section('Permissions', table([
 			['Permission', grant => permission(grant.access, grant.keys)],
 			['Through role', grant => roleLink(grant.role)],
@@ -229,8 +266,10 @@ function showRole(name, signal) {
 		() => location.hash = address('users', {list: 'roles'}));
 	const isPredefined = PREDEFINED_ROLES.has(name);
 	const actions = el('div.actions');
+	const awaitExpiry = expiryTimer(signal);
 
 	function render(...results) {
+		awaitExpiry(results);
 		put(actions, user.isAdmin && !isPredefined && arrange(results).roles.has(name) && button('Drop…', drop));
 		return rolePage(name, results);
 	}
@@ -252,8 +291,8 @@ function rolePage(name, results) {
 
 	if (role === undefined)
 		return el('section.card', empty('No such role', 'The role does not exist, or you may not see it.'));
-	const others = [...model.users.keys()].filter(other =>
-		!model.users.get(other).is_external && !role.memberships.some(row => row.username === other));
+	const others = [...model.users.values()].filter(other =>
+		!other.memberships.some(held => held.role === name && !isFromSource(held)));
 
 	return [
 		section('Permissions', table([
@@ -262,7 +301,7 @@ function rolePage(name, results) {
 			['', grant => mayChange && button('Revoke…', () => revokeFromRole(grant)), 'actions'],
 		], role.grants, empty('No permissions on keys')),
 		mayChange && button('Grant…', () => grantToRole(name))),
-		section('Users', membershipTable(role.memberships, ['User', row => userLink(row.username)], 'No stored users'),
+		section('Users', membershipTable(role.memberships, ['User', row => userLink(row.username)], 'No known users'),
 			user.isAdmin && button('Grant to a user…', () => grantRole([name], others))),
 	];
 }

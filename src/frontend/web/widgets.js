@@ -5,6 +5,7 @@
 import {isIdle, query, serverNow} from './api.js';
 import {el, escaped, link, multiline, put, svg} from './dom.js';
 import {splitOddBytes} from './keyrange.js';
+import {labelOf, loadLabels} from './labels.js';
 
 /* paths in a square of 20 units */
 const CIRCLE = 'M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z';
@@ -120,14 +121,27 @@ export function permission(access, keys) {
 	return access && literal(keys ? `${access} ON ${keys}` : access);
 }
 
+/* A user's name, followed by the label. */
+export function userName(name) {
+	return [el('bdi.name', name), userLabel(name)];
+}
+
 export function userLink(name) {
-	return name === '' ? muted('no user') : link('users', {user: name}, el('bdi.name', name));
+	return name === '' ? muted('no user') : [link('users', {user: name}, el('bdi.name', name)), userLabel(name)];
+}
+
+/* The user may have chosen the label, so it has a frame, and cannot pass for a name or for the page's own text. */
+export function userLabel(name) {
+	const {label, label_is_ambiguous: isAmbiguous} = labelOf(name) ?? {};
+
+	return label !== undefined && [' ', el('span.labelled', el('bdi.label', {title: `Label: ${label}`}, label),
+		isAmbiguous && badge('warning', 'not unique'))];
 }
 
 /* Who made a change.  row: of keys, history or permission_history. */
 export function author({username, author_kind: kind}) {
 	if (username !== null)
-		return [el('bdi.name', username), kind === 'module' && muted(' (module)')];
+		return [userName(username), kind === 'module' && muted(' (module)')];
 	return muted({server: 'the server', anonymous: 'no user', module: 'a user of a module'}[kind] ?? 'not recorded');
 }
 
@@ -280,7 +294,11 @@ export function passwordFields(help) {
 
 /* choices: texts, or [value, label] */
 export function select(choices) {
-	return el('select', choices.map(choice => {
+	return setChoices(el('select'), choices);
+}
+
+export function setChoices(element, choices) {
+	return put(element, choices.map(choice => {
 		const [value, label] = Array.isArray(choice) ? choice : [choice, choice];
 
 		return el('option', {value}, escaped(label));
@@ -400,10 +418,10 @@ export function panel({load, render, signal, everyMs}) {
 
 		isLoading = true;
 		try {
-			const data = await load();
+			const [data, labelVersion] = await Promise.all([load(), loadLabels()]);
 
 			if (own === generation)
-				show(data);
+				show(data, labelVersion);
 		} catch (error) {
 			if (own === generation && !signal.aborted)
 				fail(error);
@@ -421,8 +439,8 @@ export function panel({load, render, signal, everyMs}) {
 	}
 
 	/* the same data leaves the elements alone, and with them a selection */
-	function show(data) {
-		const text = JSON.stringify([data, data?.map?.(part => part?.warnings)]);
+	function show(data, labelVersion) {
+		const text = JSON.stringify([data, data?.map?.(part => part?.warnings), labelVersion]);
 		const focus = content.contains(document.activeElement) && document.activeElement.dataset.id;
 
 		put(problem);
