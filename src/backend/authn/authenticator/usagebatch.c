@@ -424,7 +424,13 @@ add_waiting(Bytes subject, bool is_only_change)
 		int64_t *bucket = &full_ms[bytes_hash(subject) % CHANGE_BUCKETS];
 		const int64_t now_ms = clock_monotonic_ms();
 
-		*bucket = (*bucket > now_ms ? *bucket : now_ms) + CHANGE_INTERVAL_MS;
+		/* the debt is capped, so that no subject can hold up another for long
+		 */
+		if (*bucket < now_ms + CHANGE_BURST * CHANGE_INTERVAL_MS)
+			*bucket =
+				(*bucket > now_ms ? *bucket : now_ms) + CHANGE_INTERVAL_MS;
+		else
+			*bucket = now_ms + (CHANGE_BURST + 1) * CHANGE_INTERVAL_MS;
 		usage->due_ms = *bucket - CHANGE_BURST * CHANGE_INTERVAL_MS;
 	}
 	return usage;
