@@ -75,7 +75,8 @@ static void trim_owner(const SimpleTokenChange *change, const Identity *owner,
 static const SimpleToken *next_victim(const StoreVersion *v);
 static const SimpleToken *oldest_of_owner(const StoreVersion *v,
 										  const Identity *owner, uint64_t *n);
-static void remove_outdated(const SimpleTokenChange *change, Bytes name);
+static void remove_outdated(const SimpleTokenChange *change, IdentityKind kind,
+							Bytes name);
 static void remove_token(const SimpleTokenChange *change,
 						 const SimpleToken *token);
 static void link_token(StoreVersion *draft, const SimpleToken *token);
@@ -272,9 +273,8 @@ simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 
 	if (user.len > 0)
 	{
-		remove_outdated(change, user);
-		trim_owner(change, &(Identity) {.kind = IDENTITY_MODULE, .user = user},
-				   0);
+		remove_outdated(change, IDENTITY_TOKEN, user);
+		remove_outdated(change, IDENTITY_MODULE, user);
 		return;
 	}
 	trim_all(change, 0);
@@ -454,10 +454,11 @@ oldest_of_owner(const StoreVersion *v, const Identity *owner, uint64_t *n)
 }
 
 /*
- * Remove a stored user's tokens whose credential revision is no longer valid.
+ * Remove a name's tokens of one kind that a change of its stored user has
+ * ended.  A qualified token lasts until that user is disabled.
  */
 static void
-remove_outdated(const SimpleTokenChange *change, Bytes name)
+remove_outdated(const SimpleTokenChange *change, IdentityKind kind, Bytes name)
 {
 	const UserEntry *user = auth_user(change->draft, name);
 	const CowTree *tree = &change->draft->logins.by_owner;
@@ -465,17 +466,18 @@ remove_outdated(const SimpleTokenChange *change, Bytes name)
 	CowCursor cursor;
 	Buf first = {0};
 
-	put_owner_key(&(Identity) {.kind = IDENTITY_TOKEN, .user = name}, &first);
+	put_owner_key(&(Identity) {.kind = kind, .user = name}, &first);
 	item = cowtree_seek(tree, &cursor, buf_bytes(&first));
 	while (item != NULL)
 	{
 		const SimpleToken *token =
 			&container_of(item, SimpleTokenEntry, by_owner)->info;
 
-		if (token->owner.kind != IDENTITY_TOKEN ||
-			!bytes_equal(token->owner.user, name))
+		if (token->owner.kind != kind || !bytes_equal(token->owner.user, name))
 			break;
-		if (user_accepts_revision(user, token->owner.cred_rev))
+		if (kind == IDENTITY_TOKEN ?
+				user_accepts_revision(user, token->owner.cred_rev) :
+				token->owner.is_qualified && user_admits_module(user, true))
 			item = cowtree_next(&cursor);
 		else
 		{

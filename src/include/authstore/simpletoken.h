@@ -85,7 +85,8 @@ extern void simpletoken_remove(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);
 /*
  * Remove the tokens that a stored user no longer accepts, and those of an
- * external user with that name; with an empty name, all tokens.
+ * external user with that name, unless they are qualified and the user may log
+ * in.  With an empty name, remove all tokens.
  */
 extern void simpletoken_invalidate_all(const SimpleTokenChange *change,
 									   Bytes user);
