@@ -18,7 +18,7 @@ LISTED = '-- outside the scope, left unchanged: '
 SOON, LATER = '2900-01-01 00:00:00+00', '2950-01-01 00:00:00+00'
 INSIDE = ['/pay/', '/pay/a/', '/pay/b/']
 OUTSIDE = ['/shop/', '/pay', '/']
-ATTACKS = {'keys', 'grant', 'extend', 'permanent', 'revoke'}
+ATTACKS = {'keys', 'grant', 'extend', 'permanent'}
 
 
 class Team:
@@ -67,7 +67,8 @@ class Team:
         for role in sorted(f[0] for f in facts if len(f) == 1) + ['shared']:
             for user in self.users:
                 if role != 'shared' and self.is_wide(state, role):
-                    facts |= {f for f in state if f[:2] == (role, user)}
+                    if RANDOM.random() < 0.7:
+                        facts |= {f for f in state if f[:2] == (role, user)}
                 elif RANDOM.random() < 0.5:
                     facts.add((role, user, RANDOM.choice(['', LATER])))
         return facts
@@ -78,9 +79,9 @@ class Team:
             fact
             for fact in state
             if not self.is_inside(state, fact)
-            or len(fact) == 2
-            and self.is_wide(state, fact[0])
-            and (fact[0],) not in facts
+            and not (
+                len(fact) == 3 and fact[1] in self.users and fact[:1] in facts
+            )
         }
         return {f for f in result if f[0] not in self.roles or f[:1] in result}
 
@@ -112,8 +113,6 @@ class Team:
                 elif held == {(role, user, SOON)}:
                     yield 'extend', facts - held | {(role, user, LATER)}
                     yield 'permanent', facts - held | {(role, user, '')}
-                if held & facts:
-                    yield 'revoke', facts - held
 
     def statement(self, facts, pattern):
         return (
@@ -251,13 +250,12 @@ def test_pipeline():
     )
     status, lines = run('plan')
     TAP.equal(
-        (status, lines[:6], lines[7:]),
+        (status, lines[:5], lines[6:]),
         (
             0,
             [
                 LISTED + text
                 for text in (
-                    'the role pay_u1_role',
                     "GRANT READ ON PREFIX '/shop/' TO pay_u1_role",
                     'the role payroll',
                     f"GRANT pay_rw TO bob UNTIL '{SOON}'",

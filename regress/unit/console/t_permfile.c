@@ -416,7 +416,8 @@ random_statements(void)
  * every role through which a probe is reached, with the role's end.
  * The scope's keys are left out for its roles, and its shared role "pay" for
  * its users.  Another user's membership in a role of the scope is on a line
- * that begins with "member of".
+ * that begins with "member of", and the access of its own users through its
+ * roles on lines that begin with "revocable".
  */
 static const char *
 access_outside(void)
@@ -460,8 +461,11 @@ access_outside(void)
 				for (uint32_t k = 0; k < role->nperms; k++)
 				{
 					if (keyrange_contains(&role->perms[k].range, key))
-						buf_printf(&text, "%s %s %u\n", held, probes[j],
-								   role->perms[k].perm_type);
+						buf_printf(&text, "%s%s %s %u\n",
+								   is_inside && bytes_has_prefix(name, "pay_") ?
+									   "revocable " :
+									   "",
+								   held, probes[j], role->perms[k].perm_type);
 				}
 			}
 		}
@@ -474,17 +478,26 @@ access_outside(void)
 					  dump("payroll"), dump("root"), dump("clav%"));
 }
 
-/* Remove from access_outside() the memberships whose role no longer exists. */
+/*
+ * Remove from access_outside() the memberships whose role no longer exists, and
+ * the access through revocable memberships that have ended.
+ */
 static const char *
-without_dropped_roles(const char *access)
+without_ended_memberships(const char *access)
 {
 	Buf text = {.mcx = mcx};
 
 	for (const char *line = access, *end; *line != '\0'; line = end)
 	{
+		char user[16];
 		char role[16];
 
 		end = strchr(line, '\n') + 1;
+		if (sscanf(line, "revocable %15s %15s", user, role) == 2 &&
+			!role_names_contain(
+				user_roles(auth_user(store_draft(), bytes_from_cstr(user))),
+				bytes_from_cstr(role)))
+			continue;
 		if (sscanf(line, "member of %15[^:]", role) != 1 ||
 			auth_role(store_draft(), bytes_from_cstr(role)) != NULL)
 			buf_append(&text, line, (size_t) (end - line));
@@ -524,7 +537,7 @@ test_no_scoped_file_changes_access_outside(void **state)
 				apply_ok(op);
 				napplied += is_scoped;
 				if (is_scoped && strcmp(access_outside(),
-										without_dropped_roles(before)) != 0)
+										without_ended_memberships(before)) != 0)
 					fail_msg("seed %" PRIu64 ": %s\nchanges\n%s\ninto\n%s",
 							 seed, text, before, access_outside());
 			}

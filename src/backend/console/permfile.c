@@ -392,7 +392,8 @@ role_ownership(const PermFile *file, const RoleDef *role)
 {
 	if (!manages(file, STATEMENT_MANAGE_ROLES, role->name))
 		return NOT_MANAGED;
-	return is_role_in_scope(file, role->name, role) ? OWNED : OUTSIDE_SCOPE;
+	return permscope_has_role_name(file->scope, role->name) ? OWNED :
+															  OUTSIDE_SCOPE;
 }
 
 /* A file manages a membership if it manages either the role or the user. */
@@ -412,10 +413,9 @@ membership_ownership(const PermFile *file, Bytes user, Bytes role)
 }
 
 /*
- * A role with a permission outside the scope is the administrator's, unless the
- * file creates it.  Then only that permission is an exception.  The file still
- * describes the members, so that a revocation which the scope does not permit
- * fails instead of being ignored.  role is NULL if the model lacks it.
+ * Are the role's members the file's to decide?  Those of a role with a
+ * permission outside the scope are the administrator's, unless the file creates
+ * the role.  role is NULL if the model lacks it.
  */
 static bool
 is_role_in_scope(const PermFile *file, Bytes name, const RoleDef *role)
@@ -590,8 +590,8 @@ check_managed(const PermFile *file, const Statement *s)
 /* ---- exceptions ---- */
 
 /*
- * Tell the sink of a role that is an exception.  If its name is in the scope,
- * also tell it of the permissions that are not.
+ * Tell the sink of a role whose name is outside the scope, or else of the
+ * role's permissions that are.
  */
 static void
 tell_role_exceptions(const PermFile *files, uint32_t n, const RoleDef *role,

@@ -9,8 +9,9 @@
  *
  *  A role changes only if its name is in the scope, and only on keys in the
  *  scope.  A user gains or loses a role only if the user's name is in the
- *  scope, and the role is shared or lies in the scope with all its permissions.
- *  No shared role changes, and nobody gains or loses a predefined role.
+ *  scope, and the role is shared or has its name in the scope.  Nobody gains a
+ *  role with a permission outside the scope, unless it is shared.  No shared
+ *  role changes, and nobody gains or loses a predefined role.
  *
  * A user outside the scope who holds one of its roles therefore follows the
  * changes of that role, and loses it if it is dropped.
@@ -49,7 +50,7 @@ static bool check_memberships(const ScopeCheck *c, const UserDef *user,
 							  const UserDef *other, UserEffect effect);
 static bool check_user(const ScopeCheck *c, Bytes user, UserEffect effect,
 					   Bytes role);
-static bool check_grantable(const ScopeCheck *c, Bytes role);
+static bool check_grantable(const ScopeCheck *c, Bytes role, bool is_revoked);
 static bool check_role_name(const ScopeCheck *c, Bytes role);
 static bool check_keys(const ScopeCheck *c, const RoleDef *role,
 					   const RoleDef *other);
@@ -189,7 +190,8 @@ check_memberships(const ScopeCheck *c, const UserDef *user,
 			permmodel_role(c->before, held->role) != NULL &&
 			permmodel_role(c->after, held->role) == NULL)
 			continue;
-		if (!check_grantable(c, held->role) ||
+		if (!check_grantable(c, held->role,
+							 same == NULL && effect == EFFECT_LOSES) ||
 			!check_user(c, user->name, same == NULL ? effect : EFFECT_EXPIRES,
 						held->role))
 			return false;
@@ -226,17 +228,17 @@ check_user(const ScopeCheck *c, Bytes user, UserEffect effect, Bytes role)
  * are the same before and after, because check_definition() has passed.
  */
 static bool
-check_grantable(const ScopeCheck *c, Bytes role)
+check_grantable(const ScopeCheck *c, Bytes role, bool is_revoked)
 {
 	if (permscope_shares_role(c->set, role))
 		return true;
 	if (!check_role_name(c, role))
 		return false;
-	if (check_keys(c, permmodel_role(c->after, role), NULL))
+	if (is_revoked || check_keys(c, permmodel_role(c->after, role), NULL))
 		return true;
 	strcpy(
 		c->error->hint,
-		"The file cannot change who holds such a role.  An administrator can move that permission to a separate role.");
+		"The file can revoke such a role, but cannot grant it.  An administrator can move that permission to a separate role.");
 	return false;
 }
 
