@@ -6,6 +6,7 @@ import time
 import claviger
 from claviger import wait_until
 from claviger.auth.labels import Issuer
+from claviger.client import console
 from claviger.deployment import document
 from claviger.server import releases
 
@@ -32,6 +33,42 @@ def admit(subject, label, *groups, **more):
     name = subject if more.get('issuer') else 'sso:' + subject
     ISSUER.visit(FIRST, subject, label, *groups, **more)
     MEMBERS.wait(lambda: row_of(name, 'label') == [label], 'the label')
+
+
+def test_remarks():
+    def remark(statement):
+        ROOT.notices.clear()
+        try:
+            ROOT.ask(statement)
+        except console.Refused as error:
+            return error.hint
+        return ' '.join(ROOT.notices)
+
+    admit('f1', 'frank', 'shop')
+    admit('unmapped', 'Unmapped', 'shop', issuer='bare')
+    for statement, part in (
+        ('GRANT viewer TO frank', "another user's label"),
+        ('ALTER USER frank NOLOGIN', "another user's label"),
+        (
+            'ALTER USER frank LOGIN; REVOKE shop FROM "sso:f1"',
+            'from the source',
+        ),
+        (
+            'GRANT viewer TO "sso:f1"; REVOKE shop FROM "sso:f1"',
+            'from the source',
+        ),
+        (
+            'GRANT shop TO "sso:f1"; REVOKE shop FROM "sso:f1"',
+            'from the source',
+        ),
+        ('GRANT viewer TO unmapped', 'locked out unless a map'),
+    ):
+        *earlier, last = statement.split('; ')
+        for each in earlier:
+            ROOT.ask(each)
+        TAP.contains(
+            remark(last), part, 'a likely mistake is explained: ' + statement
+        )
 
 
 def test_listing():
@@ -350,6 +387,7 @@ test_listing()
 test_tables()
 test_hostile_text()
 test_flapping()
+test_remarks()
 test_lifecycle()
 test_format_8()
 test_compromised_backend()

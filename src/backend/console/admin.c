@@ -63,8 +63,6 @@ static const char *describe_skipped(const PermModel *model,
 									const PermPart *part);
 static const char *describe_source(const PermModel *model,
 								   const PermPart *part);
-static const char *describe_lockout(const StoreVersion *v, Bytes name,
-									MemContext *mcx);
 static bool alter_user(Planner *p);
 static bool check_user_to_disable(Planner *p, Bytes name);
 static void note_lockout(Planner *p, Bytes name);
@@ -309,34 +307,13 @@ static const char *
 describe_source(const PermModel *model, const PermPart *part)
 {
 	if (part->kind == PERMSTATEMENT_CREATE_USER)
-		return describe_lockout(model->v, part->user, model->mcx);
+		return permsql_describe_lockout(model->v, part->user, model->mcx);
 	if (part->kind == PERMSTATEMENT_DROP_USER && part->is_external)
 		return mcx_printf(
 			model->mcx,
-			"\"%s\" can still log in, with the roles from the identity provider; ALTER USER ... NOLOGIN prevents that",
+			"\"%s\" can still log in if the identity provider supplies the roles; ALTER USER ... NOLOGIN prevents that",
 			reportrows_name(model->mcx, part->user));
-	return NULL;
-}
-
-/* A warning if a stored user of this name locks out a module's user, or NULL.
- */
-static const char *
-describe_lockout(const StoreVersion *v, Bytes name, MemContext *mcx)
-{
-	const UsageEntry *usage = usage_of_user(v, name);
-	HbaClaim owner;
-
-	if (hba_is_qualified_name(v, name) ||
-		((usage == NULL || usage->roles.len == 0) &&
-		 !hba_claims_with_roles(hba_current(), name)))
-		return NULL;
-	return mcx_printf(
-		mcx,
-		"a module cannot give roles to \"%s\" while the user is stored, so that person is locked out %s",
-		reportrows_name(mcx, name),
-		hba_find_owner(hba_current(), name, &owner) ?
-			"until FINALIZE UPGRADE" :
-			"unless a map gives the source a prefix of its own, such as sso:");
+	return permsql_describe_source_role(model, part);
 }
 
 /*
@@ -394,6 +371,7 @@ static bool
 check_user_to_disable(Planner *p, Bytes name)
 {
 	const char *shown = reportrows_name(p->mcx, name);
+	const char *label;
 
 	if (is_known_user(name))
 		return true;
@@ -405,6 +383,10 @@ check_user_to_disable(Planner *p, Bytes name)
 		p->mcx,
 		"the name \"%s\" is now disabled, but no such user is stored or has recorded activity; check the spelling",
 		shown);
+	label = permsql_describe_label(store_pin(), name, p->mcx);
+	store_unpin();
+	if (label != NULL)
+		p->plan->notice = mcx_printf(p->mcx, "%s; %s", p->plan->notice, label);
 	return true;
 }
 
@@ -416,7 +398,7 @@ note_lockout(Planner *p, Bytes name)
 	const UserEntry *user = auth_user(v, name);
 
 	if (user != NULL && user->attrs.is_external && !user_is_only_disabled(user))
-		p->plan->notice = describe_lockout(v, name, p->mcx);
+		p->plan->notice = permsql_describe_lockout(v, name, p->mcx);
 	store_unpin();
 }
 

@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "authn/hba/hba_check.h"
+#include "authn/hba/hba_owner.h"
 #include "authstore/usage.h"
 #include "permsql.h"
 #include "reportrows.h"
@@ -20,6 +21,7 @@ static Bytes encode_names(const char *const *names, uint32_t n,
 static Bytes find_external(const Statement *s, MemContext *mcx);
 static bool describe_missing_user(const PermModel *model, const PermPart *part,
 								  ConsoleError *error);
+static void put_remark(const char *remark, ConsoleError *error);
 static bool describe(const PermModel *model, const PermPart *part, ErrCode code,
 					 ConsoleError *error);
 static bool describe_missing_role(const PermPart *part, const char *role,
@@ -100,6 +102,61 @@ permsql_explain_refusal(const PermStatement *s, ErrCode code, MemContext *mcx,
 		strcpy(error->hint, described.hint);
 	}
 	store_unpin();
+}
+
+/* A stored user displaces a module's user, unless the name is qualified. */
+const char *
+permsql_describe_lockout(const StoreVersion *v, Bytes name, MemContext *mcx)
+{
+	HbaClaim owner;
+
+	if (hba_is_qualified_name(v, name) ||
+		(!usage_is_of_module_user(usage_of_user(v, name)) &&
+		 !hba_claims_with_roles(hba_current(), name)))
+		return NULL;
+	return mcx_printf(
+		mcx,
+		"a module cannot give roles to \"%s\" while the user is stored, so that person is locked out %s",
+		reportrows_name(mcx, name),
+		hba_find_owner(hba_current(), name, &owner) ?
+			"until FINALIZE UPGRADE" :
+			"unless a map gives the source a prefix of its own, such as sso:");
+}
+
+/* The usage record has the roles that the source gave last. */
+const char *
+permsql_describe_source_role(const PermModel *model, const PermPart *part)
+{
+	const StoreVersion *v = model->v;
+
+	if (v == NULL || part->kind != PERMSTATEMENT_REVOKE_ROLE ||
+		!role_names_contain(role_names_begin(usage_source_roles(
+								v, usage_of_user(v, part->user))),
+							part->role))
+		return NULL;
+	return mcx_printf(
+		model->mcx,
+		"\"%s\" has the role \"%s\" from the source, which REVOKE does not affect: change the groups or the map, or use NOLOGIN",
+		reportrows_name(model->mcx, part->user),
+		reportrows_name(model->mcx, part->role));
+}
+
+/* Nobody is named, because anybody may have chosen that label. */
+const char *
+permsql_describe_label(const StoreVersion *v, Bytes name, MemContext *mcx)
+{
+	COWTREE_FOREACH (item, &v->usage.entries)
+	{
+		const UsageEntry *entry = container_of(item, UsageEntry, item);
+
+		if (name.len > 0 && bytes_equal(usage_label(entry), name) &&
+			!bytes_equal(usage_name(entry), name))
+			return mcx_printf(
+				mcx,
+				"\"%s\" is another user's label, which cannot stand for the name: look the name up in the table users",
+				reportrows_name(mcx, name));
+	}
+	return NULL;
 }
 
 /* All fields but until_s and phc. */
@@ -204,15 +261,17 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 			strcpy(
 				error->hint,
 				part->kind == PERMSTATEMENT_DROP_USER ?
-					"Dropping the user would let that person log in again.  If you want that, run ALTER USER ... LOGIN first." :
+					"Dropping the user could let a person from a module log in again.  If you want that, run ALTER USER ... LOGIN first." :
 					"ALTER USER ... LOGIN releases the name, and lets that user log in again.");
 			return false;
 		case ERR_ROLE_NOT_FOUND:
 			return describe_missing_role(part, role, error);
 		case ERR_ROLE_NOT_GRANTED:
-			return console_fail(error, "0LP01",
+			(void) console_fail(error, "0LP01",
 								"the user \"%s\" does not have the role \"%s\"",
 								user, role);
+			put_remark(permsql_describe_source_role(model, part), error);
+			return false;
 		case ERR_PERMISSION_NOT_GRANTED:
 			if (permmodel_role(model, part->role) == NULL)
 				return describe_missing_role(part, role, error);
@@ -236,24 +295,40 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 	}
 }
 
-/* A qualified name may be that of a person who has not logged in yet. */
+/* The name may be that of a person who is not stored, or a label. */
 static bool
 describe_missing_user(const PermModel *model, const PermPart *part,
 					  ConsoleError *error)
 {
 	const char *user = reportrows_name(model->mcx, part->user);
+	const bool is_grant = part->kind != PERMSTATEMENT_DROP_USER &&
+						  part->kind != PERMSTATEMENT_REVOKE_ROLE;
+	const char *remark;
 
 	(void) console_fail(error, "42704", "user \"%s\" does not exist", user);
-	if (model->v == NULL || part->kind == PERMSTATEMENT_DROP_USER ||
-		part->kind == PERMSTATEMENT_REVOKE_ROLE ||
-		!reportrows_can_quote(part->user) ||
-		!hba_is_qualified_name(model->v, part->user))
+	if (model->v == NULL)
 		return false;
-	snprintf(
-		error->hint, sizeof(error->hint),
-		"Check the spelling.  If the person has not logged in yet, run CREATE USER %.300s first.",
-		reportrows_quote(model->mcx, part->user));
+	remark = is_grant ?
+				 permsql_describe_lockout(model->v, part->user, model->mcx) :
+				 permsql_describe_source_role(model, part);
+	if (remark == NULL)
+		remark = permsql_describe_label(model->v, part->user, model->mcx);
+	put_remark(remark, error);
+	if (is_grant && reportrows_can_quote(part->user) &&
+		hba_is_qualified_name(model->v, part->user))
+		snprintf(
+			error->hint, sizeof(error->hint),
+			"Check the spelling.  If the person has not logged in yet, run CREATE USER %.300s first.",
+			reportrows_quote(model->mcx, part->user));
 	return false;
+}
+
+/* Make a remark, which may be NULL, the hint of an error. */
+static void
+put_remark(const char *remark, ConsoleError *error)
+{
+	if (remark != NULL)
+		snprintf(error->hint, sizeof(error->hint), "Note that %s.", remark);
 }
 
 /* The hints are for people who expect a user to be a role, as in PostgreSQL. */

@@ -44,4 +44,16 @@ extern void permsql_explain_refusal(const PermStatement *s, ErrCode code,
 extern bool permsql_read_until(const Statement *s, MemContext *mcx,
 							   int64_t *until_s, ConsoleError *error);
 
+/*
+ * Remarks for an administrator, each a clause in mcx, or NULL if it does not
+ * apply: storing this name locks out a module's user; a user keeps the role
+ * that a part revokes; this name is somebody's label.
+ */
+extern const char *permsql_describe_lockout(const StoreVersion *v, Bytes name,
+											MemContext *mcx);
+extern const char *permsql_describe_source_role(const PermModel *model,
+												const PermPart *part);
+extern const char *permsql_describe_label(const StoreVersion *v, Bytes name,
+										  MemContext *mcx);
+
 #endif /* CONSOLE_PERMSQL_H */

@@ -120,7 +120,7 @@ static int compare_hashes(const void *a, const void *b);
 		label_is_ambiguous, PG_BOOL, NULLABLE, \
 		"Whether the label is also the label or name of another user.  Visible to administrators and auditors.") \
 	COLUMN(is_stored, PG_BOOL, NOT_NULL, \
-		   "Whether the user is stored, which GRANT requires.") \
+		   "Whether the user is stored, and therefore known to UserList.") \
 	COLUMN( \
 		is_qualified, PG_BOOL, NOT_NULL, \
 		"Whether a map of this member claims the name, so that grants add to the roles from the source.") \
