@@ -145,6 +145,7 @@ declare_credentials(void)
 		if (strcmp(value, names[i]) != 0)
 			continue;
 		source_declare_url((ClavCredentials) i, clav_setting("url"));
+		clav_declare_condition("url", clav_setting("url"));
 		return true;
 	}
 	clav_log(CLAV_ERROR,

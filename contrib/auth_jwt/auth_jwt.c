@@ -227,15 +227,22 @@ check_algorithms(void)
 	return json_array_size(algorithms) > 0;
 }
 
-/* Tell the server which claims judge() requires. */
+/*
+ * Tell the server which claims judge() requires.  The tenants of a provider can
+ * share their keys, so each claim but the audience is also a condition.
+ */
 static void
 declare_claims(void)
 {
 	size_t i;
 	json_t *item;
 
+	clav_declare_condition("user_claim", clav_setting("user_claim"));
 	if (clav_setting("issuer")[0] != '\0')
+	{
 		clav_declare_claim("iss", clav_setting("issuer"));
+		clav_declare_condition("issuer", clav_setting("issuer"));
+	}
 	json_array_foreach (audiences, i, item)
 		clav_declare_claim("aud", json_string_value(item));
 	json_array_foreach (required_claims, i, item)
@@ -244,6 +251,7 @@ declare_claims(void)
 		const char *equals = strchr(text, '=');
 		char *path = strndup(text, (size_t) (equals - text));
 
+		clav_declare_condition("required_claims", text);
 		if (path != NULL)
 			clav_declare_claim(path, equals + 1);
 		free(path);

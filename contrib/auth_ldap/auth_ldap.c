@@ -100,8 +100,13 @@ declare(void)
 static bool
 start(void)
 {
+	static const char *const conditions[] = {"prefix", "suffix", "basedn",
+											 "searchattribute", "searchfilter"};
+
 	if (!settings_fit() || !take_uris())
 		return false;
+	for (size_t i = 0; i < sizeof(conditions) / sizeof(*conditions); i++)
+		clav_declare_condition(conditions[i], clav_setting(conditions[i]));
 	/* the other servers are replicas of the first */
 	source_declare_url(CLAV_PASSWORDS, uris[0]);
 	/* silent servers must leave time for the last one before module_timeout */

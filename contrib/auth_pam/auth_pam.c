@@ -44,6 +44,7 @@ start(void)
 
 	snprintf(source, sizeof(source), "pam:%s", clav_setting("service"));
 	clav_declare_method(CLAV_PASSWORDS, source);
+	clav_declare_condition("confdir", clav_setting("confdir"));
 	if (pam != NULL)
 		pam_end(pam, PAM_SUCCESS);
 	return pam != NULL;

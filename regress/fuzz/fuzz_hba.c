@@ -4,12 +4,14 @@
  *    separated by zero bytes.
  *
  * The mapped roles must be fit for a log entry, and none may be predefined
- * unless one of the two files spells it out.
+ * unless one of the two files spells it out.  A name that a claiming line gives
+ * must not belong to another source.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "authn/hba/hba_mapping.h"
+#include "authn/hba/hba_owner.h"
 #include "authstore/authstore.h"
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -35,6 +37,10 @@ check_mapping(HbaMapping mapping)
 	if (!role_names_are_valid(mapping.roles) ||
 		!hba_mapping_can_give(mapping.hba, mapping.rule, mapping.roles) ||
 		(mapping.user.len == 0 && mapping.roles.len > 0))
+		abort();
+	if (hba_name_owner(mapping.hba, mapping.rule,
+					   &(HbaUser) {.name = mapping.user}) == NAME_OF_OTHER &&
+		mapping.qualifies)
 		abort();
 }
 

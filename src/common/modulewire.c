@@ -8,7 +8,7 @@
  *            cred_rev u64, digest u64, clock_origin_ms u64
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
  *            expires_s u64, recheck_s u64, text, n u64, max_processes u32,
- *            options, kept, claims, credentials u8, issuer, label
+ *            options, kept, claims, conditions, credentials u8, issuer, label
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -101,6 +101,7 @@ module_report_encode(const ModuleReport *report, Buf *out)
 	buf_put_bytes(out, report->options);
 	buf_put_bytes(out, report->kept);
 	buf_put_bytes(out, report->claims);
+	buf_put_bytes(out, report->conditions);
 	buf_put_u8(out, report->credentials);
 	buf_put_bytes(out, report->issuer);
 	buf_put_bytes(out, report->label);
@@ -130,6 +131,7 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_bytes(&cur, &report->options) ||
 		!cursor_get_bytes(&cur, &report->kept) ||
 		!cursor_get_bytes(&cur, &report->claims) ||
+		!cursor_get_bytes(&cur, &report->conditions) ||
 		!cursor_get_u8(&cur, &report->credentials) ||
 		!cursor_get_bytes(&cur, &report->issuer) ||
 		!cursor_get_bytes(&cur, &report->label) || cursor_left(&cur) != 0)

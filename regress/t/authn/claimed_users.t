@@ -3,7 +3,7 @@
 """Ownership of names follows the maps.  A change of the maps is announced, and
 must not hand an administrator's grant to another source."""
 import claviger
-from claviger import wait_until
+from claviger import wait_until, write
 from claviger.auth import access, people
 from claviger.auth.people import (
     Issuer,
@@ -11,16 +11,20 @@ from claviger.auth.people import (
     prefix_map,
     readable,
 )
+from claviger.deployment import clavfollow, migration
 
 TAP = claviger.Tap()
 A, B = Issuer('a'), Issuer('b')
 TENANT = Issuer('tenant', keys_of=A)
 CERT = 'hostssl all all cert\n'
+TENANT_RULE = A.rule('map=a roles_claim=groups required_claims=tid=%s')
 CONTESTED = 'both claim names of the form'
 
 
-def rule(issuer, map_name, **more):
-    return issuer.rule('map=%s roles_claim=groups' % map_name, **more)
+def rule(issuer, map_name, options='', **more):
+    return issuer.rule(
+        'map=%s roles_claim=groups %s' % (map_name, options), **more
+    )
 
 
 def reload(rules, maps):
@@ -98,6 +102,64 @@ def test_contested():
         [CONTESTED + ' ci:y' in log, reads(A, 'x'), reads(B, 'i:x')],
         [True, 'dev prod', None],
         'a literal line contests only its own name, and an account cannot supply the colon',
+    )
+
+    for kind, rules, is_contested in (
+        ('two maps of one issuer', rule(A, 'a') + rule(A, 'b'), True),
+        (
+            'two tenants beside a rule for both',
+            rule(A, 'a') + TENANT_RULE % 'ours' + TENANT_RULE % 'theirs',
+            True,
+        ),
+        ('two tenants', TENANT_RULE % 'ours' + TENANT_RULE % 'theirs', True),
+        (
+            'two user claims',
+            rule(A, 'a') + rule(A, 'a', 'user_claim=name'),
+            True,
+        ),
+        (
+            'a rule that requires more',
+            TENANT_RULE % 'ours' + rule(A, 'a'),
+            False,
+        ),
+        ('another timeout', rule(A, 'a', 'leeway=5') + rule(A, 'a'), False),
+        *(
+            ('two parts of one service', text % 'a' + text % 'b', True)
+            for text in (
+                'host all all auth_http url="https://127.0.0.1:1/?realm=%s" map=a\n',
+                'host all all auth_ldap uri=ldaps://127.0.0.1:1 basedn="ou=%s" map=a\n',
+            )
+        ),
+    ):
+        two_maps = 'map=b' in rules
+        _, log = configure(
+            rules, prefix_map('a', 'ci:') + prefix_map('b', 'ci:') * two_maps
+        )
+        TAP.equal(
+            [
+                CONTESTED in log,
+                ROOT.value(
+                    "SELECT is_qualified FROM users WHERE name = 'ci:x'"
+                ),
+            ],
+            [is_contested, 'f' if is_contested else 't'],
+            'a name is %scontested by %s' % ('not ' * (not is_contested), kind),
+        )
+
+    directory = people.directory_rule('dir', **{'x': None, 'g-ci': None})
+    maps = 'dir /^g-(.+)$ \\1:x\ndir /^(.+)$ ci:\\1\n'
+    configure(directory, maps + prefix_map('unused', 'ci:'))
+    token = SERVER.login('g-ci', 'pw')
+    before = readable(SERVER, token=token)
+    configure(directory, maps)
+    TAP.equal(
+        [
+            before,
+            readable(SERVER, token=token),
+            readable(SERVER, token=SERVER.login('x', 'pw')),
+        ],
+        ['prod', None, 'prod'],
+        'a login through a line without a claim ends when the name becomes qualified',
     )
 
     directory = people.directory_rule('ad', x='dev')
@@ -187,6 +249,21 @@ def test_dormant_grants():
                 'sso:bob',
                 (rule(TENANT, 'sso') + CERT, maps),
             ),
+            (
+                'giving it to a rule for a group',
+                'sso:bob',
+                (rule(B, 'sso', users='+dev') + CERT, maps),
+            ),
+            (
+                'giving it to a rule that admits nobody yet',
+                'sso:bob',
+                (rule(B, 'sso', users='nobody') + CERT, maps),
+            ),
+            (
+                'taking names from another claim',
+                'sso:bob',
+                (rule(A, 'sso', 'user_claim=name') + CERT, maps),
+            ),
             ('freeing the name for certificates', 'sso:bob', (CERT, '')),
             (
                 'changing the prefix',
@@ -227,6 +304,36 @@ def test_dormant_grants():
         'the reload succeeds after the revocation',
     )
 
+    configure(rule(A, 'a'), prefix_map('a', 'sso:'))
+    ROOT.ask('GRANT root TO "sso:bob"')
+    TAP.equal(
+        [
+            reload(rules, prefix_map('a', 'sso:'))[0]
+            for rules in (
+                TENANT_RULE % 'ours',
+                TENANT_RULE % 'theirs',
+                rule(A, 'a'),
+            )
+        ],
+        [0, 1, 1],
+        'a required claim can be added, but neither changed nor removed',
+    )
+    ROOT.ask('REVOKE root FROM "sso:bob"')
+
+    configure(rule(A, 'sso'), maps)
+    ROOT.ask('GRANT root TO "sso:bob"')
+    TAP.equal(
+        [
+            reload(rule(A, 'sso') + more, maps + prefix_map('unused', 'sso:'))[
+                0
+            ]
+            for more in ('', CERT)
+        ],
+        [0, 1],
+        "a contested administrator's name cannot be opened by a second reload",
+    )
+    ROOT.ask('REVOKE root FROM "sso:bob"')
+
     for way, files in (
         ('deleting its rule', (CERT, maps)),
         (
@@ -259,12 +366,14 @@ def test_dormant_grants():
         )
         ROOT.ask('REVOKE root FROM "sso:bob"')
 
-    configure(rule(A, 'sso') + rule(B, 'sso'), maps)
+    configure(rule(A, 'sso') + rule(B, 'sso') + CERT, maps)
     ROOT.ask('GRANT root TO "sso:bob"')
     TAP.equal(
         [
-            reload(rule(B, 'sso'), maps)[0],
-            reload(rule(A, 'sso', users='nobody') + rule(B, 'sso'), maps)[0],
+            reload(rule(B, 'sso') + CERT, maps)[0],
+            reload(
+                rule(A, 'sso', users='nobody') + rule(B, 'sso') + CERT, maps
+            )[0],
             reads(A, 'ann'),
             reads(B, 'ann'),
             reads(B, 'bob'),
@@ -272,6 +381,61 @@ def test_dormant_grants():
         [1, 0, None, 'dev', None],
         'an issuer that shares its map can be shut out without handing the names to the other',
     )
+    ROOT.ask('DROP USER "sso:bob", "team:admin"')
+
+
+def test_map_without_roles():
+    configure(rule(A, 'a'), 'a /^(.+)$ bare:\\1\n')
+    ROOT.ask('CREATE USER "bare:kim" IN ROLE prod')
+    assert reads(A, 'kim') == 'prod'
+    assert wait_until(
+        lambda: ROOT.value(
+            'SELECT max(last_seen) FROM users WHERE name = \'bare:kim\''
+        )
+    )
+    ROOT.ask('CREATE USER "bare:unseen"')
+    for name in 'bare:kim', 'bare:unseen':
+        ROOT.ask('ALTER USER "%s" NOLOGIN' % name)
+        TAP.equal(
+            ROOT.error('DROP USER "%s"' % name),
+            '55000',
+            'the disabled %s cannot be dropped, although the map gives no roles'
+            % name,
+        )
+    TAP.contains(
+        configure(rule(A, 'a'), 'a /^(.+)$ new:\\1\n')[0],
+        '"bare:kim" (no longer qualified, disabled under this name only)',
+        'a new prefix leads to a warning about the disabled people',
+    )
+
+
+def test_import():
+    def lists_user(server):
+        return wait_until(
+            lambda: 'can log in as these stored users: "system:proxy" (map a)'
+            in server.log_since(0)
+        )
+
+    args = [
+        '--hba-file='
+        + write('import.hba', 'host root all password\n' + rule(A, 'a')),
+        '--ident-file=' + write('import.ident', prefix_map('a', 'system:')),
+    ]
+    pair = clavfollow.Pair(args=args)
+    etcd = pair.old[0]
+    etcd.call(
+        'Auth/UserAdd', name='system:proxy', options=dict(no_password=True)
+    )
+    accept = pair.switch('--dry-run').accept()
+    assert pair.switch('--dry-run', *accept).wait(300 * claviger.SLOW) == 0
+    TAP.ok(
+        lists_user(pair.new[0]), 'clav_follow leads to a list of claimed users'
+    )
+    pair.new.stop()
+    migration.stop_etcd(etcd)
+    server = claviger.Server(args)
+    server.data = etcd.data
+    TAP.ok(lists_user(server.start()), "so does the import of etcd's directory")
 
 
 SERVER = claviger.Cluster(1, console=True, **people.tls_options()).start()[0]
@@ -281,5 +445,7 @@ configure('', '')
 ROOT = SERVER.console()
 test_contested()
 test_dormant_grants()
+test_map_without_roles()
 test_certificates()
+test_import()
 TAP.done()

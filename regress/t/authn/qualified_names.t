@@ -383,6 +383,12 @@ def test_grants():
         'the lease outlasts the creation and the removal of the record',
     )
 
+    run('DROP USER "ad:eva"')
+    TAP.equal(
+        everywhere(eva), 'dev', "so does the token of a directory's login"
+    )
+    run('CREATE USER "ad:eva" IN ROLE prod')
+
     follower = MEMBERS.followers()[0]
     leader = MEMBERS.leader().console()
     watch = open_watch(follower, ann, '/prod/k')
@@ -522,7 +528,8 @@ def test_disabling():
         [False, None, None],
         'NOLOGIN ends everything, and a later grant enables nobody',
     )
-    names = 'sso:dan', 'sso:left', 'sso:early', 'plain'
+    run('ALTER USER cy NOLOGIN')
+    names = 'sso:dan', 'sso:left', 'sso:early', 'plain', 'cy'
     TAP.equal(
         {
             ROOT.error(form % name)
@@ -530,7 +537,7 @@ def test_disabling():
             for form in (
                 'DROP USER "%s"',
                 'EXPLAIN DROP USER "%s"',
-                'DROP USER IF EXISTS cy, "%s"',
+                'DROP USER IF EXISTS billing, "%s"',
             )
         }
         | {
@@ -541,12 +548,12 @@ def test_disabling():
         'a disabled person cannot be dropped, whenever the user was disabled',
     )
     run(
-        'CREATE USER "system:proxy"; ALTER USER "system:proxy" NOLOGIN; ALTER USER cy NOLOGIN'
+        'CREATE USER "system:proxy"; ALTER USER "system:proxy" NOLOGIN; ALTER USER billing NOLOGIN'
     )
     TAP.equal(
         [
             ROOT.error('DROP USER "system:proxy", "sso:mal"'),
-            outcome(lambda: FIRST.call('Auth/UserDelete', name='cy')),
+            outcome(lambda: FIRST.call('Auth/UserDelete', name='billing')),
         ],
         [None, None],
         'a disabled certificate user can be dropped',

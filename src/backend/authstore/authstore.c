@@ -27,6 +27,7 @@
 #include "authstore/permbatch.h"
 #include "authstore/readpermlog.h"
 #include "authstore/revokedcert.h"
+#include "authstore/usage.h"
 #include "entry.h"
 
 /* the draft that is being changed, and the callbacks for its rows */
@@ -331,7 +332,7 @@ user_add(const Change *change, const LogOp *op)
 /*
  * Delete a user and invalidate the user's tokens.  root cannot be deleted while
  * authentication is on.  An external user loses only the record, and keeps the
- * leases and the usage record.
+ * qualified tokens, the leases and the usage record.
  */
 static ErrCode
 user_delete(const Change *change, const LogOp *op)
@@ -347,7 +348,7 @@ user_delete(const Change *change, const LogOp *op)
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
 	/* cleaning up unused users must not let anybody back in */
-	if (user_keeps_person_out(user, is_external))
+	if (usage_keeps_person_out(change->draft, user, is_external))
 		return ERR_USER_IS_EXTERNAL;
 	tell_memberships(change, user, &(UserParts) {.name = name});
 	authchange_tell(change->sink,

@@ -81,13 +81,6 @@ user_is_only_disabled(const UserEntry *user)
 									   sizeof(created.values)) == 0;
 }
 
-/* A certificate needs the record, so its user is never let in by a deletion. */
-bool
-user_keeps_person_out(const UserEntry *user, bool is_external)
-{
-	return user->attrs.no_login && (is_external || user->attrs.is_external);
-}
-
 /*
  * ---- format 8 ----
  *

@@ -155,6 +155,19 @@ usage_edges(const StoreVersion *v, Bytes user, Bytes roles)
 	return edges;
 }
 
+/* A certificate needs the record, so its user is never let in by a deletion. */
+bool
+usage_keeps_person_out(const StoreVersion *v, const UserEntry *user,
+					   bool is_external)
+{
+	const UsageEntry *usage = usage_of_user(v, cowitem_key(&user->item));
+
+	/* format 8 has no profiles */
+	return user->attrs.no_login &&
+		   (is_external || user->attrs.is_external ||
+			(usage != NULL && usage->profile.is_module_user));
+}
+
 /* An entry can still have the roles of a user whom a stored one has displaced.
  */
 Bytes

@@ -20,6 +20,7 @@
 #include "lib/array.h"
 
 /* this layer and below */
+#include "authstore/usage.h"
 #include "authz/permmodel.h"
 
 /*
@@ -323,7 +324,7 @@ run_part(PermModel *m, const PermPart *part)
 
 	if (user_is_placeholder(m->v, user) ||
 		(user != NULL && part->kind == PERMSTATEMENT_DROP_USER &&
-		 user_keeps_person_out(user, part->is_external)))
+		 usage_keeps_person_out(m->v, user, part->is_external)))
 		return ERR_USER_IS_EXTERNAL;
 	switch (part->kind)
 	{

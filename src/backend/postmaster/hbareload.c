@@ -129,7 +129,7 @@ hbareload_take(char *error, size_t error_size)
 const char *
 hbareload_warning(void)
 {
-	static char text[256];
+	static char text[400];
 	Cursor warnings =
 		cursor_make(result_part(&results_in_force, RESULT_WARNINGS));
 	Bytes first;

@@ -48,6 +48,9 @@ extern bool settings_take(const ClavModule *module, Bytes list);
 /* Append ModuleReport.options for the settings that were taken. */
 extern void settings_describe(Buf *list);
 
+/* Call clav_declare_condition() for each of them, including the defaults. */
+extern void settings_declare_conditions(void);
+
 /* Call clav_need_file() for each setting that is a file. */
 extern void settings_declare_files(void);
 

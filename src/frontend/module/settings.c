@@ -120,6 +120,13 @@ settings_describe(Buf *list)
 }
 
 void
+settings_declare_conditions(void)
+{
+	for (const Value *value = values; value < values + nvalues; value++)
+		clav_declare_condition(value->setting->name, value->text);
+}
+
+void
 settings_declare_files(void)
 {
 	for (const Value *value = values; value < values + nvalues; value++)

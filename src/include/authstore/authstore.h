@@ -263,11 +263,6 @@ extern bool auth_name_may_be_qualified(const StoreVersion *v, Bytes name);
 extern bool user_is_placeholder(const StoreVersion *v, const UserEntry *user);
 /* Has NOLOGIN created this entry, and does it hold nothing else? */
 extern bool user_is_only_disabled(const UserEntry *user);
-/*
- * Would deleting this user let a disabled person in again?  is_external: a
- * module can authenticate the name without the record.
- */
-extern bool user_keeps_person_out(const UserEntry *user, bool is_external);
 
 /*
  * a walk over a role's permissions as granted, sorted by key, then range_end

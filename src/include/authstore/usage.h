@@ -147,6 +147,13 @@ extern UsageEdges usage_edges(const StoreVersion *v, Bytes user, Bytes roles);
  */
 extern Bytes usage_source_roles(const StoreVersion *v, const UsageEntry *entry);
 
+/*
+ * Would deleting this user let a disabled person in again?  is_external: a
+ * module can authenticate the name without the record.
+ */
+extern bool usage_keeps_person_out(const StoreVersion *v, const UserEntry *user,
+								   bool is_external);
+
 /* ---- changing (Thread: apply) ---- */
 
 /* Append to the LogOp.usage of a LOGOP_USAGE. */

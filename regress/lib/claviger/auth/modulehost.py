@@ -113,6 +113,7 @@ class Report:
         self.options = reader.bytes()
         self.kept = list(map(bool, reader.bytes()))
         self.claims = reader.bytes()
+        self.conditions = reader.bytes()
         self.credentials = reader.number('B')
         self.issuer = reader.bytes().decode()
         self.label = reader.bytes().decode(errors='replace')

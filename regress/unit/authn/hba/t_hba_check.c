@@ -232,7 +232,7 @@ test_module_above_cert(void **state)
 		snprintf(text, sizeof(text), "%s\nhostssl all all cert", cases[i].rule);
 		hba_encode_files(true, bytes_from_cstr(text), B(MAPS), B(""), &files);
 		hba_add_declaration(&files, cases[i].credentials, B("source"),
-							BYTES_EMPTY);
+							BYTES_EMPTY, BYTES_EMPTY);
 		assert_true(hba_install(buf_bytes(&files), text, sizeof(text)));
 		hba_connection_user(store_draft(), &origin, B("\010CN:alice"),
 							B("CN=CA"), &user);

@@ -129,10 +129,11 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 	return error[0] == '\0' ? hba : NULL;
 }
 
-/* The counterpart is hba_declare().  claims is as in a ModuleReport. */
+/* The counterpart is hba_declare().  The arguments are those of a ModuleReport.
+ */
 void
 hba_add_declaration(Buf *list, ClavCredentials credentials, Bytes source,
-					Bytes claims)
+					Bytes claims, Bytes conditions)
 {
 	Cursor cur = cursor_make(claims);
 	Buf keys = {0};
@@ -147,6 +148,7 @@ hba_add_declaration(Buf *list, ClavCredentials credentials, Bytes source,
 	buf_put_u8(list, (uint8_t) credentials);
 	buf_put_bytes(list, source);
 	buf_put_u64(list, bytes_hash(buf_bytes(&keys)));
+	buf_put_bytes(list, conditions);
 	buf_free(&keys);
 }
 
@@ -163,7 +165,8 @@ hba_declare(Hba *hba, Bytes list)
 
 		if (rule->method != HBA_MODULE || !cursor_get_u8(&cur, &credentials) ||
 			!cursor_get_bytes(&cur, &rule->source) ||
-			!cursor_get_u64(&cur, &rule->keys_digest))
+			!cursor_get_u64(&cur, &rule->keys_digest) ||
+			!cursor_get_bytes(&cur, &rule->conditions))
 			continue;
 		rule->checks_passwords = (credentials & CLAV_PASSWORDS) != 0;
 		rule->verifies_jwts = credentials == CLAV_JWTS;

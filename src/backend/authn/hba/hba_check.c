@@ -17,6 +17,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/hba/hba_mapping.h"
 #include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "storage/ipc/control.h"
 
 /* for the has_role function of HbaUser */
@@ -298,11 +299,24 @@ hba_is_qualified_name(const StoreVersion *v, Bytes name)
 	return auth_has_qualified_names(v) && hba_find_owner(current, name, &owner);
 }
 
-/* For DROP USER.  A contested name counts too. */
+/*
+ * For DROP USER.  A contested name counts too.  If the map gives no roles, only
+ * a recorded use can show that the module needs the stored user.
+ */
 bool
 hba_is_external_name(const StoreVersion *v, Bytes name)
 {
-	return auth_has_qualified_names(v) && hba_claims_with_roles(current, name);
+	const UsageEntry *usage = usage_of_user(v, name);
+
+	if (!auth_has_qualified_names(v))
+		return false;
+	for (HbaClaim claim = {0}; hba_next_claim(current, name, &claim);)
+	{
+		if ((claim.rule == NULL || claim.rule->method == HBA_MODULE) &&
+			(usage == NULL || usage_is_of_module_user(usage)))
+			return true;
+	}
+	return hba_claims_with_roles(current, name);
 }
 
 /* The roles of a module's own user were filtered by hba_mapping.c. */
@@ -514,6 +528,11 @@ vouches_for(const HbaRule *rule, const StoreVersion *v,
 	owner = hba_owner_in_force(v, rule, identity->user);
 	if (owner == NAME_OF_OTHER ||
 		(identity->is_qualified && owner != NAME_OF_RULE))
+		return false;
+	/* a login from before the name was qualified does not say by which line */
+	if (owner == NAME_OF_RULE && !identity->is_qualified &&
+		(accepted_by & LOGIN_IS_LITERAL) == 0 &&
+		hba_yields_without_claim(current, rule, identity->user))
 		return false;
 	return !hba_is_reserved_user(v, rule, identity->user) ||
 		   ((accepted_by & LOGIN_IS_LITERAL) != 0 &&

@@ -2,10 +2,12 @@
  * hba_claims.c
  *    Lists the stored users that maps claim, and judges changes of the claims.
  *
- * A reload is refused only if it changes the claims on an administrator's name,
- * and thereby lets in a source that could not log in as that user before.  So
- * two ways of shutting out a source remain open: a narrower USER column changes
- * no claim, and a map without a rule keeps its names from all other sources.
+ * A reload is refused if an administrator's name gets a new source.  For a
+ * qualified name, that is any rule of the owning map, even if no client can
+ * reach it yet.  For a name that is contested or loses its last claim, it is a
+ * rule through which a client can now log in as that user.  So two ways of
+ * shutting out a source remain open: a narrower USER column admits nobody new,
+ * and a map without a rule keeps its names from all other sources.
  */
 #include "server.h"
 
@@ -49,7 +51,7 @@ static const Hba *rules_or_default(const Hba *hba, MemContext *mcx);
 static bool has_new_claim(const Hba *hba, const Hba *other, Bytes name);
 static const HbaRule *find_new_source(const Hba *old, const Hba *new,
 									  const UserEntry *entry);
-static bool includes_source(const HbaRule *wide, const HbaRule *narrow);
+static bool had_name(const Hba *old, const HbaRule *rule, HbaUser user);
 static bool can_log_in(const Hba *hba, const HbaRule *rule, HbaUser user);
 static const char *reserved_role(const UserEntry *user);
 static bool has_role(const HbaUser *user, Bytes role);
@@ -95,7 +97,7 @@ hba_claims_log(const StoreVersion *v)
 		if (!find_claimed(item, &owner))
 			continue;
 		add_user(
-			usage_source_roles(v, usage).len > 0 ||
+			usage_is_of_module_user(usage) ||
 					(owner.rule != NULL && owner.rule->method != HBA_MODULE) ?
 				&expected :
 				&others,
@@ -131,16 +133,19 @@ hba_claims_check_change(const StoreVersion *v, const Hba *old, Buf *warning,
 		const char *role = reserved_role(user);
 		const HbaRule *rule;
 		HbaClaim owner;
+		const bool was_qualified = hba_find_owner(old, name, &owner);
+		const bool is_qualified = hba_find_owner(new, name, &owner);
 
-		if (!has_new_claim(new, old, name) && !has_new_claim(old, new, name))
+		if (was_qualified != is_qualified || has_new_claim(new, old, name) ||
+			has_new_claim(old, new, name))
+			add_user(&changed, user, is_qualified ? &owner : NULL);
+		else if (!hba_next_claim(new, name, &(HbaClaim) {0}))
 			continue;
-		add_user(&changed, user,
-				 hba_find_owner(new, name, &owner) ? &owner : NULL);
 		if (role == NULL || (rule = find_new_source(old, new, user)) == NULL)
 			continue;
 		is_safe = errtext_fail(
 			error, error_size,
-			"%s would let another source log in as the stored user %s, who has the role %s: run REVOKE %s FROM %s first; to shut out a source at once, leave the maps as they are, and set the USER column of its rule to a name that nobody has",
+			"%s would let another source log in as the stored user %s, who has the role %s: run REVOKE %s FROM %s first (to shut out a source without that, see \"Changing the owner of a name\" in hba.md)",
 			hba_current() == NULL ?
 				"the lack of " HBA_FILE :
 				mcx_printf(mcx, HBA_FILE " line %d", rule->line),
@@ -177,11 +182,14 @@ add_user(UserList *list, const UserEntry *user, const HbaClaim *owner)
 
 	array_reserve(mcx, list->items, list->cap, list->n + 1);
 	list->items[list->n++] = mcx_printf(
-		mcx, "%s (%s%s%s%s)", quote_name(mcx, user),
+		mcx, "%s (%s%s%s%s%s)", quote_name(mcx, user),
 		owner == NULL ? "no longer qualified" :
 						mcx_printf(mcx, "map %.*s", NAME_BYTES, owner->map),
 		owner != NULL && owner->rule == NULL ? ", which no rule uses" : "",
-		role != NULL ? ", role " : "", role != NULL ? role : "");
+		role != NULL ? ", role " : "", role != NULL ? role : "",
+		user->attrs.no_login && owner == NULL ?
+			", disabled under this name only" :
+			"");
 }
 
 /* Append items from `first` on, at least one.  Returns the next one's index. */
@@ -251,12 +259,12 @@ has_new_claim(const Hba *hba, const Hba *other, Bytes name)
 		{
 			if (!hba_next_claim(other, name, &same))
 				return true;
-		} while (!hba_has_same_source(claim.rule, same.rule));
+		} while (!hba_includes_source(same.rule, claim.rule));
 	}
 	return false;
 }
 
-/* A rule whose source can log in as the user now, but could not before. */
+/* A rule whose source has the user's name now, but did not have it before. */
 static const HbaRule *
 find_new_source(const Hba *old, const Hba *new, const UserEntry *entry)
 {
@@ -264,29 +272,28 @@ find_new_source(const Hba *old, const Hba *new, const UserEntry *entry)
 		.name = cowitem_key(&entry->item), .has_role = has_role, .arg = entry};
 	const HbaRule *rule = NULL;
 
-	while ((rule = hba_next_rule(new, rule)) != NULL)
-	{
-		const HbaRule *earlier = NULL;
-
-		if (!can_log_in(new, rule, user))
-			continue;
-		do
-			earlier = hba_next_rule(old, earlier);
-		while (earlier != NULL && !(includes_source(earlier, rule) &&
-									can_log_in(old, earlier, user)));
-		if (earlier == NULL)
-			break;
-	}
+	do
+		rule = hba_next_rule(new, rule);
+	while (rule != NULL &&
+		   !((hba_name_owner(new, rule, &user) == NAME_OF_RULE ||
+			  can_log_in(new, rule, user)) &&
+			 !had_name(old, rule, user)));
 	return rule;
 }
 
-/* A rule for all trusted CAs includes the rule for any one of them. */
+/* Could the source of a new rule be this user under the old rules? */
 static bool
-includes_source(const HbaRule *wide, const HbaRule *narrow)
+had_name(const Hba *old, const HbaRule *rule, HbaUser user)
 {
-	return hba_has_same_source(wide, narrow) ||
-		   (hba_is_certificate_rule(wide) && wide->issuer == NULL &&
-			hba_is_certificate_rule(narrow));
+	const HbaRule *earlier = NULL;
+
+	do
+		earlier = hba_next_rule(old, earlier);
+	while (earlier != NULL &&
+		   !(hba_includes_source(earlier, rule) &&
+			 (hba_name_owner(old, earlier, &user) == NAME_OF_RULE ||
+			  can_log_in(old, earlier, user))));
+	return earlier != NULL;
 }
 
 /*

@@ -71,6 +71,7 @@ hba_lint(const Hba *hba, Buf *warnings)
 		buf_put_bytes(
 			warnings,
 			BYTES_LITERAL(HBA_FILE ": no rule allows the user root to log in"));
+	warn_of_contested_names(hba, warnings, mcx);
 	for (uint32_t i = 0; i < hba->n; i++)
 		names[i] = names_of(hba, &hba->rules[i], mcx);
 	for (uint32_t i = 0; i < hba->n; i++)
@@ -101,7 +102,6 @@ hba_lint(const Hba *hba, Buf *warnings)
 			continue;
 		buf_put_bytes(warnings, bytes_from_cstr(text));
 	}
-	warn_of_contested_names(hba, warnings, mcx);
 	mcx_destroy(mcx);
 }
 
@@ -158,7 +158,7 @@ warn_of_contested_names(const Hba *hba, Buf *warnings, MemContext *mcx)
 			bytes_from_cstr(mcx_printf(
 				mcx,
 				IDENT_FILE
-				": %s and %s both claim names of the form %.*s, so these are not qualified and cannot have grants beside the roles of a map: give each source its own prefix",
+				": %s and %s both claim names of the form %.*s, so stored users with these names are refused by modules that supply roles, and open to all other sources: give each source its own map and prefix",
 				describe_claim(&claims[0], mcx),
 				describe_claim(&claims[1], mcx),
 				(int) size_min(line->target.len, 60), line->target.data)));
@@ -192,14 +192,8 @@ find_contest(const Hba *hba, const IdentLine *line, HbaClaim claims[2],
 			buf_append(&name, line->prefix.data, line->prefix.len);
 			buf_append(&name, other->suffix.data, other->suffix.len);
 		}
-		claims[0] = (HbaClaim) {0};
-		(void) hba_next_claim(hba, buf_bytes(&name), &claims[0]);
-		for (claims[1] = claims[0];
-			 hba_next_claim(hba, buf_bytes(&name), &claims[1]);)
-		{
-			if (!hba_has_same_source(claims[0].rule, claims[1].rule))
-				return true;
-		}
+		if (hba_find_contest(hba, buf_bytes(&name), claims))
+			return true;
 	}
 	return false;
 }

@@ -9,13 +9,12 @@
 
 /* this layer and below */
 #include "authn/hba/hba_owner.h"
-#include "common/modulewire.h"
 #include "rule.h"
 
 static const HbaRule *next_rule_of_map(const Hba *hba, const char *map,
 									   const HbaRule *after);
 static HbaMethod kind_of_source(const HbaRule *rule);
-static Bytes issuer_of(const HbaRule *rule);
+static bool has_conditions(const HbaRule *rule, Bytes conditions);
 
 /* The claims are ordered by line, and then by rule. */
 bool
@@ -41,17 +40,31 @@ hba_next_claim(const Hba *hba, Bytes name, HbaClaim *claim)
 bool
 hba_find_owner(const Hba *hba, Bytes name, HbaClaim *owner)
 {
-	HbaClaim other = {0};
+	HbaClaim contest[2];
 
-	if (!hba_next_claim(hba, name, &other))
-		return false;
-	*owner = other;
-	while (hba_next_claim(hba, name, &other))
+	*owner = (HbaClaim) {0};
+	return hba_next_claim(hba, name, owner) &&
+		   !hba_find_contest(hba, name, contest);
+}
+
+/* Two maps can give one name to different accounts, even at the same source. */
+bool
+hba_find_contest(const Hba *hba, Bytes name, HbaClaim claims[2])
+{
+	HbaClaim *a = &claims[0];
+	HbaClaim *b = &claims[1];
+
+	for (*a = (HbaClaim) {0}; hba_next_claim(hba, name, a);)
 	{
-		if (!hba_has_same_source(owner->rule, other.rule))
-			return false;
+		for (*b = *a; hba_next_claim(hba, name, b);)
+		{
+			if (strcmp(a->map, b->map) != 0 ||
+				!(hba_includes_source(a->rule, b->rule) ||
+				  hba_includes_source(b->rule, a->rule)))
+				return true;
+		}
 	}
-	return true;
+	return false;
 }
 
 /* The contents are not compared, because they change without a reload. */
@@ -62,17 +75,19 @@ hba_has_same_keys(const HbaRule *a, const HbaRule *b)
 		   a->keys_digest == b->keys_digest;
 }
 
-/* The tenants of one provider can share their keys, so the issuer counts too.
- */
+/* A rule for all trusted CAs includes the rule for any one of them. */
 bool
-hba_has_same_source(const HbaRule *a, const HbaRule *b)
+hba_includes_source(const HbaRule *wide, const HbaRule *narrow)
 {
-	if (a == NULL || b == NULL)
-		return a == b;
-	return kind_of_source(a) == kind_of_source(b) &&
-		   bytes_equal(bytes_from_cstr(a->module),
-					   bytes_from_cstr(b->module)) &&
-		   hba_has_same_keys(a, b) && bytes_equal(issuer_of(a), issuer_of(b));
+	if (wide == NULL || narrow == NULL)
+		return wide == narrow;
+	return kind_of_source(wide) == kind_of_source(narrow) &&
+		   bytes_equal(bytes_from_cstr(wide->module),
+					   bytes_from_cstr(narrow->module)) &&
+		   hba_has_same_keys(wide, narrow) &&
+		   has_conditions(narrow, wide->conditions) &&
+		   (wide->issuer == NULL ||
+			bytes_equal_cstr(bytes_from_cstr(narrow->issuer), wide->issuer));
 }
 
 /* A rule without the map does not own the name, even for the same source. */
@@ -83,12 +98,26 @@ hba_name_owner(const Hba *hba, const HbaRule *rule, const HbaUser *user)
 
 	if (user->is_unqualified || !hba_find_owner(hba, user->name, &claim))
 		return NAME_UNQUALIFIED;
-	while (claim.rule != rule)
+	for (claim = (HbaClaim) {0}; hba_next_claim(hba, user->name, &claim);)
 	{
-		if (!hba_next_claim(hba, user->name, &claim))
-			return NAME_OF_OTHER;
+		if (claim.rule == rule)
+			return NAME_OF_RULE;
 	}
-	return NAME_OF_RULE;
+	return NAME_OF_OTHER;
+}
+
+/* The pattern is not consulted, as for claims. */
+bool
+hba_yields_without_claim(const Hba *hba, const HbaRule *rule, Bytes name)
+{
+	const IdentLine *line = NULL;
+
+	Assert(rule->map != NULL);
+	do
+		line = ident_next(hba->maps, rule->map, line);
+	while (line != NULL && (line->is_role || line->qualifies ||
+							!ident_fits_target(line, name)));
+	return line != NULL;
 }
 
 /* A map without a rule counts too, because the rule may come back. */
@@ -128,18 +157,22 @@ kind_of_source(const HbaRule *rule)
 	return rule->is_cert_sufficient ? HBA_CERT : rule->method;
 }
 
-/* The option issuer of a built-in method or of a module; empty: it has none. */
-static Bytes
-issuer_of(const HbaRule *rule)
+/* Has the rule's module declared all of these conditions? */
+static bool
+has_conditions(const HbaRule *rule, Bytes conditions)
 {
-	Cursor settings = cursor_make(rule->settings);
-	Bytes name;
-	Bytes value;
+	uint64_t wanted;
 
-	while (module_setting_next(&settings, &name, &value))
+	for (Cursor all = cursor_make(conditions); cursor_get_u64(&all, &wanted);)
 	{
-		if (bytes_equal_cstr(name, "issuer"))
-			return value;
+		Cursor own = cursor_make(rule->conditions);
+		uint64_t found;
+
+		do
+		{
+			if (!cursor_get_u64(&own, &found))
+				return false;
+		} while (found != wanted);
 	}
-	return bytes_from_cstr(rule->issuer);
+	return true;
 }

@@ -93,6 +93,7 @@ typedef struct HbaRule
 	bool verifies_jwts;
 	Bytes source;
 	uint64_t keys_digest; /* of its clav_declare_keys() */
+	Bytes conditions;	  /* ModuleReport.conditions */
 } HbaRule;
 
 typedef struct Hba Hba;
@@ -111,7 +112,7 @@ extern Hba *hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
  */
 extern void hba_declare(Hba *hba, Bytes list);
 extern void hba_add_declaration(Buf *list, ClavCredentials credentials,
-								Bytes source, Bytes claims);
+								Bytes source, Bytes claims, Bytes conditions);
 
 /* an entry of the setting `modules` */
 typedef struct HbaModule

@@ -7,8 +7,8 @@
  * the source of each rule that uses the map.  A map that no rule uses claims
  * its names for nobody, so that removing a rule frees no name.
  *
- * A name is *qualified* if it is claimed, and all claims are for the same
- * source.  Only a claiming line can then yield the name, and the client has the
+ * A name is *qualified* if it is claimed by one map only, and for one source.
+ * Only a claiming line can then yield the name, and the client has the
  * roles of the stored user as well (doc/design/people.md).
  *
  * These functions look only at the rules, so any process can call them.
@@ -38,15 +38,21 @@ extern bool hba_next_claim(const Hba *hba, Bytes name, HbaClaim *claim);
  */
 extern bool hba_find_owner(const Hba *hba, Bytes name, HbaClaim *owner);
 
+/*
+ * Find two claims on a name that come from different maps, or of whose sources
+ * neither includes the other.
+ */
+extern bool hba_find_contest(const Hba *hba, Bytes name, HbaClaim claims[2]);
+
 /* Have both rules' modules declared the same file, service or keys? */
 extern bool hba_has_same_keys(const HbaRule *a, const HbaRule *b);
 
 /*
- * Do the same people decide who the clients of both rules are?  For modules,
- * the keys and the option issuer must be equal, and for certificates
- * the issuer.  NULL is the same only as NULL.
+ * Is each account of the narrow rule's source also one of the wide rule's?  For
+ * modules, the keys must be equal, and the narrow rule must have all conditions
+ * of the wide one (clav_declare_condition()).  NULL includes only NULL.
  */
-extern bool hba_has_same_source(const HbaRule *a, const HbaRule *b);
+extern bool hba_includes_source(const HbaRule *wide, const HbaRule *narrow);
 
 /* whose name a user has, as seen from a rule */
 typedef enum HbaNameOwner
@@ -59,6 +65,10 @@ typedef enum HbaNameOwner
 /* Only user->name and user->is_unqualified are used. */
 extern HbaNameOwner hba_name_owner(const Hba *hba, const HbaRule *rule,
 								   const HbaUser *user);
+
+/* Can a line of the rule's map give this name without claiming it? */
+extern bool hba_yields_without_claim(const Hba *hba, const HbaRule *rule,
+									 Bytes name);
 
 /*
  * Does a map that gives roles claim the name?  Its clients need no stored user.
