@@ -113,6 +113,21 @@ def test_mutual_tls():
         opens,
         'with init --require-cert, a password still needs a certificate',
     )
+    at_etcd = f'etcdctl --endpoints {old.url} --cacert ca.crt --cert root.crt --key root.key'
+    shell.run(
+        f'''{at_etcd} user add system:proxy --no-password; {at_etcd} user add system:kubelet --no-password
+        echo 'k8s /^(.+)$ system:kube\\1' >>closed/m/claviger_ident.conf; clav_ctl reload -D closed/m'''
+    )
+    claimed = tool(*dry_run, *config)
+    claimed.wait(300 * claviger.SLOW)
+    TAP.like(
+        claimed.text(),
+        r'(?m)a map claims the name, so the certificate is no longer accepted: "system:kubelet"$',
+        'a dry run names a certificate user whose name a map claims',
+    )
+    shell.run(
+        "sed -i '$d' closed/m/claviger_ident.conf; clav_ctl reload -D closed/m"
+    )
     tool('switch', '--stop-command', 'true', *config).expect(
         TAP, 0, 'promoted', 'with --etcd-config, that move opens nothing'
     )

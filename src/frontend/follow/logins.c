@@ -20,6 +20,7 @@
 #include "lib/array.h"
 
 /* this layer and below */
+#include "authn/hba/hba_owner.h"
 #include "authstore/authstore.h"
 
 /* this program */
@@ -104,6 +105,7 @@ static const ClientKind kinds[] = {
 #define KINDS_WITHOUT_TLS 0x03u
 #define KINDS_WITHOUT_CREDENTIALS 0x05u
 #define KINDS_WITH_PASSWORD 0xaau
+#define KINDS_WITH_ONLY_OWN_CERTIFICATE 0x40u
 
 static void compare_user(Comparison *c, const Bytes *name);
 static void note_shift(Comparison *c, Change change, const Shift *shift);
@@ -116,6 +118,7 @@ static Admission admit_client(const Member *member, const PolicyUser *user,
 							  const HbaOrigin *origin, ClientKind client);
 static Admission admit_by_rules(const Member *member, const PolicyUser *user,
 								const HbaOrigin *origin, ClientKind client);
+static bool is_claimed(const Member *member, Bytes name);
 static bool depends_on_issuer(const Member *member, const HbaOrigin *origin,
 							  const HbaUser *user, ClientKind client);
 static bool follows_trust(const Member *member, const HbaOrigin *origin,
@@ -191,6 +194,11 @@ compare_user(Comparison *c, const Bytes *name)
 		note_line(c, CHANGE_LOCKS_OUT, "the password is no longer accepted");
 	else if (had != 0 && has == 0)
 		note_line(c, CHANGE_LOCKS_OUT, "the certificate is no longer accepted");
+	else if ((had & KINDS_WITH_ONLY_OWN_CERTIFICATE) != 0 &&
+			 is_claimed(c->after, *name) && !is_claimed(c->before, *name))
+		note_line(
+			c, CHANGE_LOCKS_OUT,
+			"a map claims the name, so the certificate is no longer accepted");
 }
 
 /* Note a line for each of the weakest kinds, which stands for the others. */
@@ -346,7 +354,8 @@ admit_by_rules(const Member *member, const PolicyUser *user,
 	Admission admission = ADMIT_YES;
 	const HbaRule *rule = NULL;
 
-	if (is_named && depends_on_issuer(member, origin, &subject, client))
+	if (is_named && (depends_on_issuer(member, origin, &subject, client) ||
+					 (!client.has_password && is_claimed(member, user->name))))
 		return ADMIT_MAYBE;
 	while ((rule = hba_find(member->hba, origin, &subject, rule)) != NULL)
 	{
@@ -381,6 +390,19 @@ admit_by_rules(const Member *member, const PolicyUser *user,
 		}
 	}
 	return ADMIT_NO;
+}
+
+/*
+ * Does the name belong to a source other than certificates?  This can be wrong,
+ * because a member reveals neither its data format nor its modules' options.
+ */
+static bool
+is_claimed(const Member *member, Bytes name)
+{
+	HbaClaim owner;
+
+	return hba_find_owner(member->hba, name, &owner) &&
+		   (owner.rule == NULL || !hba_is_certificate_rule(owner.rule));
 }
 
 /* Does it matter which CA has issued the client's certificate? */
