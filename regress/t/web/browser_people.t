@@ -46,17 +46,6 @@ def look(name):
             )
 
 
-def choose(label, text):
-    """Selenium's Select would not send the event "input"."""
-    browser.script(
-        """const [{nextSibling: select}, text] = arguments;
-        select.value = [...select.options].find(option => option.text === text).value;
-        select.dispatchEvent(new Event('input', {bubbles: true}))""",
-        browser.find('label:has(select) > span', label),
-        text,
-    )
-
-
 def test_sidebar():
     browser.driver.get(server.web_url + '/#/users')
     browser.click('summary', 'token')
@@ -108,8 +97,8 @@ def test_temporary_grant():
         'a role from the source cannot be revoked',
     )
     browser.click('button', 'Grant a role')
-    choose('Role', 'prod')
-    choose('For', 'Until a time…')
+    browser.choose('Role', 'prod')
+    browser.choose('For', 'Until a time…')
     end = browser.find('[type=datetime-local]')
     browser.script(
         """arguments[0].value = new Date(arguments[1] * 1000).toLocaleString('sv').replace(' ', 'T');
@@ -121,9 +110,8 @@ def test_temporary_grant():
     look('grant')
     TAP.like(
         browser.confirm('Grant'),
-        r"CREATE USER IF NOT EXISTS .*;\nGRANT 'prod' TO 'sso:%s' UNTIL '20"
-        % DANA,
-        'the dialog stores the person, and grants the role until a time',
+        r"GRANT 'prod' TO 'sso:%s' UNTIL '20" % DANA,
+        'the dialog grants the role until a time',
     )
     TAP.ok(reads(), 'the person has the granted role')
     TAP.like(

@@ -61,6 +61,9 @@ export function arrange([userRows, roleRows, memberships, permissions]) {
 	for (const row of roleRows)
 		role(row.name);
 	for (const row of memberships) {
+		/* a source may report groups that are no roles */
+		if (row.origin === 'source' && !roles.has(row.role) && !PREDEFINED_ROLES.has(row.role))
+			continue;
 		role(row.role).memberships.push(row);
 		users.get(row.username)?.memberships.push(row);
 	}
@@ -153,24 +156,16 @@ export function obstacleToGrants({is_external: isExternal, is_qualified: isQuali
 		'let the map give its names a prefix.' : undefined;
 }
 
-/* The statements, after a CREATE USER if this row of users needs one.  Throws if that would lock the user out. */
-export function storing(user, sql) {
+/* Throws unless this row of users can be granted a role.  GRANT stores a qualified user by itself. */
+export function checkGrantee(user) {
 	if (user === undefined || obstacleToGrants(user))
 		throw new Error(user === undefined ? 'the user no longer exists' : obstacleToGrants(user));
-	return user.is_stored ? sql : `CREATE USER IF NOT EXISTS ${quoteName(user.name)};\n${sql}`;
 }
 
-/*
- * The change that gives a role to this row of users, as {sql, dryRun}.  EXPLAIN GRANT
- * needs a stored user, so for others the dry run plans a file instead.
- */
+/* The change that gives a role to this row of users, as {sql, dryRun}. */
 export function roleGrant(role, user, until) {
-	const sql = `GRANT ${quoteName(role)} TO ${quoteName(user.name)}` + (until ? ` UNTIL ${quote(until)}` : '');
-	const file = `MANAGE USERS LIKE ${quote(user.name.replace(/[%_\\]/g, '\\$&'))}; ` +
-		`CREATE USER ${quoteName(user.name)} IN ROLE ${quoteName(role)}`;
-
-	return user.is_stored && !obstacleToGrants(user) ? explained(sql) :
-		{sql: storing(user, sql), dryRun: `EXPLAIN APPLY PERMISSIONS ${quote(file)}`};
+	checkGrantee(user);
+	return explained(`GRANT ${quoteName(role)} TO ${quoteName(user.name)}` + (until ? ` UNTIL ${quote(until)}` : ''));
 }
 
 /*
@@ -227,9 +222,8 @@ function extendRole(role) {
 
 function addRole(user, role) {
 	function make(access, range) {
-		const {sql, dryRun} = newRole(user.name, role, [{access, range}]);
-
-		return {sql: storing(user, sql), dryRun};
+		checkGrantee(user);
+		return newRole(user.name, role, [{access, range}]);
 	}
 
 	return {label: `Create the role ${role}`, make};
@@ -337,7 +331,7 @@ function userFields(users) {
 
 /* value() is the text for UNTIL: '' for a permanent grant, and null while the time is incomplete. */
 function expiryFields() {
-	const period = select([['', 'No expiration'], '1 hour', '2 hours', '8 hours', '7 days', '30 days',
+	const period = select([['', 'No expiration'], '30 minutes', '1 hour', '2 hours', '8 hours', '7 days', '30 days',
 		['time', 'Until a time…']]);
 	const time = el('input', {type: 'datetime-local', step: 1});
 	const timeField = field('Until', time, `In your time zone, ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);

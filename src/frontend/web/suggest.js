@@ -9,7 +9,7 @@ import {query, user} from './api.js';
 import {confirmChange} from './change.js';
 import {el, put} from './dom.js';
 import {covers, parseRange, quoteName} from './keyrange.js';
-import {PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, newRole, storing, unusedRoleName} from './permissions.js';
+import {PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, checkGrantee, newRole, unusedRoleName} from './permissions.js';
 import {
 	badge, button, count, empty, literal, muted, notice, plural, queryPanel, select, sentence, table, userName,
 } from './widgets.js';
@@ -209,7 +209,10 @@ async function createRole(name, grants) {
 		title: ['A new role for ', userName(name)],
 		text: 'The user keeps all present roles until you revoke them.' +
 			(dryRun && more.length > 0 ? ' The dry run does not include the predefined roles.' : ''),
-		make: () => ({sql: storing(model.users.get(name), [sql ?? [], more].flat().join(';\n')), dryRun}),
+		make() {
+			checkGrantee(model.users.get(name));
+			return {sql: [sql ?? [], more].flat().join(';\n'), dryRun};
+		},
 		verb: 'Create',
 	});
 }

@@ -214,7 +214,8 @@ function userPage(name, results) {
 		row.has_old_password && el('div.banners', notice('info', 'The old password is still valid',
 			row.old_password_until && [', and expires ', time(row.old_password_until)], '. ',
 			user.isAdmin && button('Discard…', () => discardOldPassword(name)))),
-		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
+		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' :
+			row.is_qualified ? 'its source of identity' : 'a certificate or module'],
 			['Last login', usageTime(lastLogin(row), 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
 		section('Roles', [
 			membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),

@@ -155,6 +155,16 @@ class Browser:
         field.clear()
         field.send_keys(text)
 
+    def choose(self, label, text):
+        """Selenium's Select would not send the event "input"."""
+        self.script(
+            """const [{nextSibling: select}, text] = arguments;
+            select.value = [...select.options].find(option => option.text === text).value;
+            select.dispatchEvent(new Event('input', {bubbles: true}))""",
+            self.find('label:has(select) > span', label),
+            text,
+        )
+
     def paste(self, text):
         """Replace the text of the textarea, faster than by typing."""
         self.script(
