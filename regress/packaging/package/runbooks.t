@@ -35,6 +35,8 @@ unused = set(
 )
 # needs an identity provider; t/authn/offboarding.t runs it
 unused.remove('Offboard a person')
+# t/docs/people.t runs it
+unused.remove('Temporary and emergency access (break glass)')
 unused -= {'A noisy client', 'A full prefix'}  # t/limits/traffic.t runs them
 
 

@@ -31,12 +31,6 @@ if IS_REAL:
     realproviders.install()
 document.use_own_network(TAP, own_mounts=True)
 
-# The hosts are local, and so is their CA.
-for variable in [
-    name for name in os.environ if re.search('_proxy$|^SSL_CERT_', name, re.I)
-]:
-    del os.environ[variable]
-
 CHAPTER = 'identity-providers.md'
 SHELL = document.Shell()
 SERVER = claviger.Server(

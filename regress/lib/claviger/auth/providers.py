@@ -8,6 +8,7 @@ realproviders.py has subclasses that run the real products.
 
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -15,6 +16,7 @@ import subprocess
 import threading
 import time
 import urllib.parse
+import uuid
 
 import claviger
 from claviger import path, write
@@ -42,6 +44,9 @@ PASSWORD = 'Correct-horse-1'
 def set_up_hosts():
     """Give each host a loopback address, and make the system trust the CA of
     certify()."""
+    for variable in list(os.environ):
+        if re.search('_proxy$|^SSL_CERT_', variable, re.I):
+            del os.environ[variable]
     webservice.make_certificate('ca', 'public CA')
     certify('server')
     write(
@@ -204,6 +209,19 @@ class Keycloak(Issuer):
             sub='1234',
             realm_access={'roles': ['shop-admin', 'root']},
         )
+        self._accounts = {}
+
+    def add_account(self, login_name, *roles):
+        """Returns the ID."""
+        self._accounts[login_name] = dict(
+            sub=str(uuid.uuid4()),
+            preferred_username=login_name,
+            realm_access={'roles': roles},
+        )
+        return self._accounts[login_name]['sub']
+
+    def token_of(self, login_name):
+        return self.token(**self._accounts[login_name])
 
 
 class Kubernetes(Issuer):

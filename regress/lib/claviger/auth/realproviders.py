@@ -36,6 +36,10 @@ def install():
     conda.provide('kubectl', *apiserver.PACKAGES)
     for program in 'vault', 'oauth2-proxy':
         conda.provide(program, program)
+    install_keycloak()
+
+
+def install_keycloak():
     if not os.path.exists(KEYCLOAK):
         subprocess.run(
             [
@@ -121,19 +125,6 @@ class Keycloak(providers.Keycloak):
                 realm='corp',
                 enabled=True,
                 accessTokenLifespan=7200,
-                roles={'realm': [{'name': 'shop-admin'}, {'name': 'root'}]},
-                users=[
-                    dict(
-                        username='ann',
-                        enabled=True,
-                        email='ann@example.org',
-                        emailVerified=True,
-                        firstName='A',
-                        lastName='N',
-                        realmRoles=['shop-admin', 'root'],
-                        credentials=[dict(type='password', value=PASSWORD)],
-                    )
-                ],
                 clients=[
                     dict(
                         clientId='cli',
@@ -167,6 +158,32 @@ class Keycloak(providers.Keycloak):
             ),
             once_ready(self._admin_token),
         )
+        self.add_account('ann', 'shop-admin', 'root')
+
+    def add_account(self, login_name, *roles):
+        user = dict(
+            username=login_name,
+            enabled=True,
+            email=login_name + '@example.org',
+            emailVerified=True,
+            firstName=login_name,
+            lastName='N',
+            realmRoles=roles,
+            credentials=[dict(type='password', value=PASSWORD)],
+        )
+        results = post(
+            self.REALMS + '/corp/partialImport',
+            dict(
+                ifResourceExists='SKIP',
+                roles={'realm': [{'name': role} for role in roles]},
+                users=[user],
+            ),
+            self._admin_token(),
+        )['results']
+        return next(r['id'] for r in results if r['resourceType'] == 'USER')
+
+    def token_of(self, login_name):
+        return self.token(user=login_name)
 
     def _admin_token(self):
         return self.token('master', 'admin-cli', 'admin')
