@@ -52,6 +52,7 @@ static bool has_new_claim(const Hba *hba, const Hba *other, Bytes name);
 static const HbaRule *find_new_source(const Hba *old, const Hba *new,
 									  const UserEntry *entry);
 static bool had_name(const Hba *old, const HbaRule *rule, HbaUser user);
+static bool has_name(const Hba *hba, const HbaRule *rule, HbaUser user);
 static bool can_log_in(const Hba *hba, const HbaRule *rule, HbaUser user);
 static const char *reserved_role(const UserEntry *user);
 static bool has_role(const HbaUser *user, Bytes role);
@@ -272,13 +273,12 @@ find_new_source(const Hba *old, const Hba *new, const UserEntry *entry)
 		.name = cowitem_key(&entry->item), .has_role = has_role, .arg = entry};
 	const HbaRule *rule = NULL;
 
-	do
-		rule = hba_next_rule(new, rule);
-	while (rule != NULL &&
-		   !((hba_name_owner(new, rule, &user) == NAME_OF_RULE ||
-			  can_log_in(new, rule, user)) &&
-			 !had_name(old, rule, user)));
-	return rule;
+	while ((rule = hba_next_rule(new, rule)) != NULL)
+	{
+		if (has_name(new, rule, user) && !had_name(old, rule, user))
+			return rule;
+	}
+	return NULL;
 }
 
 /* Could the source of a new rule be this user under the old rules? */
@@ -287,13 +287,20 @@ had_name(const Hba *old, const HbaRule *rule, HbaUser user)
 {
 	const HbaRule *earlier = NULL;
 
-	do
-		earlier = hba_next_rule(old, earlier);
-	while (earlier != NULL &&
-		   !(hba_includes_source(earlier, rule) &&
-			 (hba_name_owner(old, earlier, &user) == NAME_OF_RULE ||
-			  can_log_in(old, earlier, user))));
-	return earlier != NULL;
+	while ((earlier = hba_next_rule(old, earlier)) != NULL)
+	{
+		if (hba_includes_source(earlier, rule) && has_name(old, earlier, user))
+			return true;
+	}
+	return false;
+}
+
+/* Does the rule own the user's name, or let a client log in as that user? */
+static bool
+has_name(const Hba *hba, const HbaRule *rule, HbaUser user)
+{
+	return hba_name_owner(hba, rule, &user) == NAME_OF_RULE ||
+		   can_log_in(hba, rule, user);
 }
 
 /*
