@@ -81,7 +81,7 @@ def check_events(server):
         'each login is audited with its decision and its user name, or <unknown>',
     )
     who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
-    alice.put(b'a"\n', SECRETS[1].encode())
+    alice.put(b'a"\\', SECRETS[1].encode())
     alice.range(b'a0', range_end=b'a\xff')
     text_of(lambda: alice.put(b'z\0', b'x'))
     TAP.equal(
@@ -93,7 +93,7 @@ def check_events(server):
                     'class': 'writes',
                     'rpc': 'KV/Put',
                     'decision': 'permitted',
-                    'keys': [{'access': 'write', 'key': 'a"\n', 'role': 'r'}],
+                    'keys': [{'access': 'write', 'key': 'a"\\', 'role': 'r'}],
                 },
             ),
             dict(
@@ -646,7 +646,7 @@ def check_long_events(server):
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     ask = lambda n: pb.RequestOp(
         request_range=pb.RangeRequest(
-            key=b'a' + b'\x01' * n, range_end=b'a' + b'\x02' * n
+            key=b'a' + b'"' * (n - 1), range_end=b'a' + b'"' * n
         )
     )
     TAP.equal(
@@ -691,7 +691,7 @@ def check_full_queue(server):
     )
     inner = pb.RequestOp(
         request_txn=pb.TxnRequest(
-            compare=[pb.Compare(key=b'a' + b'\1' * 200)] * 60
+            compare=[pb.Compare(key=b'a' + b'"' * 500)] * 60
         )
     )
     started = lambda: claviger.metric(server, 'claviger_requests_total')

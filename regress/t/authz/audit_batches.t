@@ -196,7 +196,7 @@ def test_few_writes():
         )
     else:
         TAP.skip("only root can read a module's counters")
-    keys = ['\x01' * 500 + key for key in keys[:50]]
+    keys = ['"' * 500 + key for key in keys[:50]]
     gathered(server, module, claviger.token_of(server, name, 'p'), keys)
     TAP.ok(
         wait_until(lambda: keys_of('few')[-50:] == keys),

@@ -171,8 +171,10 @@ TAP.equal(lost(), 0, 'no audit event is lost during the floods')
 
 os.kill(module, signal.SIGSTOP)
 crowd = [Connection(server.port) for _ in range(12)]
+# an event of 3 kB
+compares = [dict(key=b'%d' % n + b'"' * 500) for n in range(3)]
 flood = [
-    Call(connection, RANGE, token, key=b'\1' * 500)
+    Call(connection, 'KV/Txn', token, compare=compares)
     for connection in crowd
     for _ in range(100)
 ]

@@ -20,35 +20,34 @@ PUT, TXN, LOGIN = (
     'etcdserverpb.Auth/Authenticate',
 )
 BURST_BYTES, BYTES_PER_SECOND, EVENT_BYTES = 128000, 1000, 14000
-LONG = b'\1' * 500
+# these take the most space in an event
+LONG, LONG_NAME = b'"' * 500, '\1' * 500
 TOO_LARGE = [dict(request_put=dict(key=b'a%d' % n + LONG)) for n in range(10)]
 # The name is that of the user, or the address of a client without one.
 Flood = collections.namedtuple('Flood', 'name n path fields')
 FLOODS = [
-    Flood('denied', 100, PUT, dict(key=LONG)),
+    Flood('denied', 300, PUT, dict(key=LONG)),
     Flood(
         'watcher',
-        100,
+        300,
         'etcdserverpb.Watch/Watch',
         dict(create_request=dict(key=LONG)),
     ),
-    Flood('admin', 100, 'etcdserverpb.Auth/RoleAdd', dict(name=LONG.decode())),
+    Flood('admin', 100, 'etcdserverpb.Auth/RoleAdd', dict(name=LONG_NAME)),
     Flood('large', 100, TXN, dict(compare=[dict(key=b'a')], success=TOO_LARGE)),
-    Flood('orphan', 100, PUT, dict(key=b'a' + LONG, lease=1, prev_kv=True)),
+    Flood('orphan', 300, PUT, dict(key=b'a' + LONG, lease=1, prev_kv=True)),
     Flood('lease', 1000, 'etcdserverpb.Lease/LeaseGrant', dict(TTL=1 << 62)),
     Flood('self', 1000, 'etcdserverpb.Auth/UserGet', dict(name='self')),
     Flood('127.0.0.2', 2000, PUT, dict(key=b'a')),
     Flood('127.0.0.3', 2000, 'etcdserverpb.Auth/AuthStatus', {}),
-    Flood(
-        '127.0.0.4', 50, LOGIN, dict(name=(LONG * 2).decode(), password='wrong')
-    ),
+    Flood('127.0.0.4', 50, LOGIN, dict(name=LONG_NAME * 2, password='wrong')),
 ]
 
 
 def send(who, path, n=1, **fields):
     """Each ten or hundred calls have a connection of their own.  Returns the
     last error."""
-    at_once = min(n, 10 if n <= 100 else 100)
+    at_once = min(n, 10 if n <= 300 else 100)
     for _ in range(n // at_once):
         connection = Connection(
             server.port, source=None if who in tokens else who
@@ -98,12 +97,7 @@ access.set_up_auth(server)
 tokens = {
     name: claviger.token_of(server, name, name) for name in ('root', 'alice')
 }
-send(
-    'root',
-    'etcdserverpb.Auth/UserAdd',
-    name=(LONG * 2).decode(),
-    password='right',
-)
+send('root', 'etcdserverpb.Auth/UserAdd', name=LONG_NAME * 2, password='right')
 for name in (flood.name for flood in FLOODS if flood.name.isalpha()):
     send('root', 'etcdserverpb.Auth/UserAdd', name=name, password=name)
     send('root', 'etcdserverpb.Auth/UserGrantRole', user=name, role='r')
@@ -173,13 +167,13 @@ TAP.equal(
 assert send(
     'alice',
     TXN,
-    100,
+    300,
     compare=[dict(key=b'a' + LONG)],
     success=[dict(request_put=dict(key=b'a', lease=1))],
 )
 TAP.equal(
     sum('continued' not in event for event in events('alice', TXN)),
-    100,
+    300,
     'a refusal that depends on a comparison is not limited if reads are audited',
 )
 TAP.equal(
@@ -191,10 +185,10 @@ TAP.equal(
     'the metrics count suppressed events, but not as lost',
 )
 console.Client(server).ask('AUTH ENABLE PERMISSIVE')
-send('denied', 'etcdserverpb.KV/Range', 100, key=LONG)
+send('denied', 'etcdserverpb.KV/Range', 300, key=LONG)
 TAP.equal(
     sum('enforced' in event for event in events('denied', 'KV/Range')),
-    100,
+    300,
     'each read that only permissive mode allows has its denial event',
 )
 for address, n in ('127.0.0.5', 800), ('127.0.0.6', 1):

@@ -395,7 +395,7 @@ def hide_changes(host):
     held, keys = [], [OWN + b'hidden%d' % next(NUMBERS) for _ in range(2)]
     # long keys in a branch that never runs make large events
     noise = 'KV/Txn', dict(
-        failure=[dict(request_delete_range=dict(key=OWN + b'\1' * 500))] * 30
+        failure=[dict(request_delete_range=dict(key=OWN + b'"' * 500))] * 84
     )
     with contextlib.suppress(Failed, OSError):
         while True:

@@ -111,8 +111,8 @@ auditeffect_put(Buf *out, Bytes plan, const Completion *done)
 	if (walk.is_applied)
 		put_summary(out, walk, done->revision);
 	else
-		auditjson_key(out, "error",
-					  bytes_from_cstr(err_info(done->error)->text));
+		auditjson_text(out, "error",
+					   bytes_from_cstr(err_info(done->error)->text));
 	list = eventlist_begin(out, walk.is_applied ? "operations" : "attempted");
 	walk.list = &list;
 	walk_step(&walk, 0, true);

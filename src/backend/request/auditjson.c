@@ -13,6 +13,9 @@
 /* this layer and below */
 #include "auditjson.h"
 
+static void put_member(Buf *out, const char *name, Bytes text, bool is_key);
+static bool has_control_character(Bytes key);
+
 /* Begin a list behind the members in out, which must have a memory context. */
 EventList
 eventlist_begin(Buf *out, const char *name)
@@ -69,23 +72,52 @@ auditjson_range(Buf *out, const KeyRange *range)
 		auditjson_key(out, "range_end", keyrange_wire_end(range));
 }
 
-/* A key or a name.  In base64, as name_base64, if it is no UTF-8. */
+/* A key: in base64, as name_base64, unless it is printable UTF-8. */
 void
 auditjson_key(Buf *out, const char *name, Bytes key)
 {
-	bool is_cut = key.len > AUDIT_MAX_KEY_BYTES;
-	char text[BASE64_CHARS(AUDIT_MAX_KEY_BYTES)];
+	put_member(out, name, key, true);
+}
+
+/* A name or a message: in base64, as name_base64, unless it is UTF-8. */
+void
+auditjson_text(Buf *out, const char *name, Bytes text)
+{
+	put_member(out, name, text, false);
+}
+
+/* Append at most AUDIT_MAX_KEY_BYTES of a text, and say if it has more. */
+static void
+put_member(Buf *out, const char *name, Bytes text, bool is_key)
+{
+	const bool is_cut = text.len > AUDIT_MAX_KEY_BYTES;
+	char base64[BASE64_CHARS(AUDIT_MAX_KEY_BYTES)];
 
 	if (is_cut)
-		key.len = AUDIT_MAX_KEY_BYTES;
-	if (utf8_is_valid(key))
+		text.len = AUDIT_MAX_KEY_BYTES;
+	if (utf8_is_valid(text) && !(is_key && has_control_character(text)))
 	{
 		buf_printf(out, ",\"%s\":", name);
-		jsontext_put_string(out, key);
+		jsontext_put_string(out, text);
 	}
 	else
 		buf_printf(out, ",\"%s_base64\":\"%.*s\"", name,
-				   (int) base64_encode(BASE64_PLAIN, key, text), text);
+				   (int) base64_encode(BASE64_PLAIN, text, base64), base64);
 	if (is_cut)
 		buf_printf(out, ",\"%s_is_cut\":true", name);
+}
+
+/*
+ * JSON needs six bytes for a control character.  A final zero byte does not
+ * count, because etcd's API uses it for "all keys" and for "the next key".
+ */
+static bool
+has_control_character(Bytes key)
+{
+	for (size_t i = 0; i < key.len; i++)
+	{
+		if (key.data[i] < ' ' && (key.data[i] != 0 || i < key.len - 1))
+			return true;
+	}
+	return false;
 }

@@ -34,5 +34,6 @@ extern void eventlist_end(const EventList *list);
 /* These append members, each after a comma. */
 extern void auditjson_range(Buf *out, const KeyRange *range);
 extern void auditjson_key(Buf *out, const char *name, Bytes key);
+extern void auditjson_text(Buf *out, const char *name, Bytes text);
 
 #endif /* REQUEST_AUDITJSON_H */

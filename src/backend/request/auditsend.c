@@ -316,7 +316,7 @@ put_login(Buf *out, const SessionToken *token)
 	if (method == NULL)
 		return false;
 	buf_printf(out, AUDIT_LOGIN_PREFIX "\"decision\":\"permitted\"");
-	auditjson_key(out, "method", bytes_from_cstr(method));
+	auditjson_text(out, "method", bytes_from_cstr(method));
 	buf_append(out, token->attribution.data, token->attribution.len);
 	if (token->identity.kind == IDENTITY_CN)
 	{
@@ -325,7 +325,7 @@ put_login(Buf *out, const SessionToken *token)
 		if (login->hba_line != 0)
 			buf_printf(out, ",\"hba_line\":%d", login->hba_line);
 		if (login->issuer[0] != '\0')
-			auditjson_key(out, "issuer", bytes_from_cstr(login->issuer));
+			auditjson_text(out, "issuer", bytes_from_cstr(login->issuer));
 	}
 	buf_put_u8(out, '\n');
 	return true;
