@@ -7,8 +7,9 @@
  *            roles, event, canonical_user, loggable_user, is_address_shared u8,
  *            cred_rev u64, digest u64, clock_origin_ms u64
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
- *            expires_s u64, recheck_s u64, text, n u64, max_processes u32,
- *            options, kept, claims, conditions, credentials u8, issuer, label
+ *            expires_s u64, recheck_s u64, text, n u64, total_bytes u64,
+ *            max_processes u32, options, kept, claims, conditions,
+ *            credentials u8, issuer, label
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -97,6 +98,7 @@ module_report_encode(const ModuleReport *report, Buf *out)
 	buf_put_u64(out, (uint64_t) report->recheck_s);
 	buf_put_bytes(out, report->text);
 	buf_put_u64(out, report->n);
+	buf_put_u64(out, report->total_bytes);
 	buf_put_u32(out, report->max_processes);
 	buf_put_bytes(out, report->options);
 	buf_put_bytes(out, report->kept);
@@ -127,6 +129,7 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_u64(&cur, &recheck_s) || recheck_s > INT32_MAX ||
 		!cursor_get_bytes(&cur, &report->text) ||
 		!cursor_get_u64(&cur, &report->n) ||
+		!cursor_get_u64(&cur, &report->total_bytes) ||
 		!cursor_get_u32(&cur, &report->max_processes) ||
 		!cursor_get_bytes(&cur, &report->options) ||
 		!cursor_get_bytes(&cur, &report->kept) ||

@@ -90,7 +90,7 @@ static const char *due_login_method(const SessionToken *token);
 static const ConnectionLogin *connection_login(void);
 static void on_reply(Request *none, const ServiceRequest *service,
 					 const AuthReply *reply);
-static void finish_first(bool is_kept);
+static void finish_first(ErrCode error);
 static void note_failure(Request *req);
 static bool has_backlog(void);
 static void resume_throttled(void);
@@ -369,17 +369,18 @@ on_reply(Request *none, const ServiceRequest *service, const AuthReply *reply)
 {
 	Assert(none == NULL && nsent > 0);
 	/* the authenticator counts the events that it has accepted */
-	if (reply->error != ERR_NONE && reply->error != ERR_NOT_AUDITED)
+	if (reply->error != ERR_NONE && reply->error != ERR_NOT_AUDITED &&
+		reply->error != ERR_AUDIT_SHARE_USED)
 		counter_add(COUNTER_AUDIT_LOST, nsent);
 	for (; nsent > 0; nsent--)
-		finish_first(reply->error == ERR_NONE);
+		finish_first(reply->error);
 	send_or_hold();
 	resume_throttled();
 }
 
 /* Remove the oldest event, and continue its request if the wait is over. */
 static void
-finish_first(bool is_kept)
+finish_first(ErrCode error)
 {
 	AuditEvent *event = TAILQ_FIRST(&events);
 	Request *req = event->req;
@@ -389,7 +390,7 @@ finish_first(bool is_kept)
 	nevents--;
 	if (event->is_result)
 		count_results(-1);
-	if (is_kept && has_sent_login)
+	if (error == ERR_NONE && has_sent_login)
 		event->token->is_audited = true;
 	sessiontoken_release(event->token);
 	buf_free(&event->text);
@@ -397,7 +398,8 @@ finish_first(bool is_kept)
 	if (req == NULL)
 		return;
 	req->audit.nevents--;
-	if (!is_kept)
+	req->audit.is_suppressed |= error == ERR_AUDIT_SHARE_USED;
+	if (error != ERR_NONE)
 		note_failure(req);
 	if (req->state != REQ_FINISHED &&
 		(req->audit.nevents == 0 || req->audit.has_failed))

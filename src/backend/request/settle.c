@@ -186,7 +186,9 @@ finish(Request *req)
 		request_fail(req, ERR_INTERNAL);
 	}
 	req->response.error = valuekeys_refine_error(req->response.error);
-	if (has_missed_leader(req))
+	if (req->response.error == ERR_NOT_AUDITED && req->audit.is_suppressed)
+		request_fail(req, ERR_AUDIT_SHARE_USED);
+	else if (has_missed_leader(req))
 		request_fail(req, ERR_TIMEOUT_NO_LEADER);
 	else if (must_hide_no_leader(req))
 		request_fail(req, ERR_STREAM_NO_LEADER);

@@ -464,6 +464,8 @@ report_to_person(const ModuleReport *report)
 			fprintf(stderr, "count: %.*s + %" PRIu64 "\n",
 					(int) report->text.len, report->text.data, report->n);
 			break;
+		case MODULE_SPACE:
+			break;
 		case MODULE_RECHECK_ALL:
 			fprintf(stderr, "all tokens must be checked again\n");
 			break;

@@ -291,11 +291,12 @@ typedef struct ReqAudit
 	 */
 	const char *login_name;
 
-	Bytes last_event; /* of a unary request */
-	Buf deferred;	  /* the events of a change that may yet be refused */
-	bool defers_read; /* that change also reads keys, and reads are audited */
-	uint32_t nevents; /* that are not yet acknowledged */
-	bool has_failed;  /* a required event was not recorded */
+	Bytes last_event;	/* of a unary request */
+	Buf deferred;		/* the events of a change that may yet be refused */
+	bool defers_read;	/* that change also reads keys, and reads are audited */
+	uint32_t nevents;	/* that are not yet acknowledged */
+	bool has_failed;	/* a required event was not recorded, */
+	bool is_suppressed; /* and the reason is ERR_AUDIT_SHARE_USED */
 
 	/* while the raft worker has not replied to a change of keys */
 	struct AuditWrite *write;			 /* on the heap; NULL: there is none */

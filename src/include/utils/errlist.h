@@ -152,6 +152,7 @@ ERR(ERR_ISSUER_NEEDED, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: the
 ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: a value could not be decrypted, try again")
 ERR(ERR_CONNECTION_WITHDRAWN, 14, 503, "57P01", EFFECT_NONE, LIMIT_NONE, "claviger: the credential of this connection is no longer valid, connect again")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: the audit is not available, and no request is served without it")
+ERR(ERR_AUDIT_SHARE_USED, 8, 429, "53400", EFFECT_NONE, LIMIT_NONE, "claviger: the audit log is nearly full, and this user has used up its share of the remaining space")
 ERR(ERR_FOLLOWING, 14, 503, "25006", EFFECT_NONE, LIMIT_NONE, "claviger: the cluster follows an etcd, and has not been promoted yet")
 ERR(ERR_TOKEN_REVOKED, 14, 503, "57P01", EFFECT_NONE, LIMIT_NONE, "claviger: the token is no longer valid, log in again")
 /* 15 DataLoss, 16 Unauthenticated */

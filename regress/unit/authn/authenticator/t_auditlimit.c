@@ -21,9 +21,9 @@ static uint64_t nreported;
 static uint64_t nreports;
 
 static void
-on_report(Bytes client, uint64_t count)
+on_report(Bytes client, uint64_t count, uint64_t npermitted)
 {
-	assert_true(client.len > 0 && count > 0);
+	assert_true(client.len > 0 && count > 0 && npermitted == 0);
 	nreported += count;
 	nreports++;
 }

@@ -1,10 +1,15 @@
 /*
  * auditlimit.c
- *    Limits the rate at which each client's refusals reach the audit and the
- *    server log.
+ *    Limits how much each client adds to the audit and to the server log.
  *
  * Each client has a token bucket of bytes, which is stored as the time at which
- * it will be full again.  A full bucket needs no entry.
+ * it will be full again.  A full bucket needs no entry.  Refusals always take
+ * from the bucket.
+ *
+ * Other events do so only while a volume is nearly full, and only after their
+ * client has used up its share, that is, has added as much as is still free.
+ * So a client leaves about half of what it has found, however many clients
+ * there are.  See doc/design/audit.md.
  *
  * No two clients ever share a bucket, because a flood by one would then hide
  * the other.  When there are too many clients, the one that has been quiet for
@@ -28,6 +33,9 @@
 
 /* what a line of the server log counts for */
 #define LOG_LINE_BYTES 250
+/* a volume is nearly full in its last eighth, but not with more free than this
+ */
+#define MAX_SHARED_BYTES (UINT64_C(4) << 30)
 
 typedef struct Bucket
 {
@@ -35,7 +43,11 @@ typedef struct Bucket
 	Bytes client;	 /* see AuditLimitReportFn; the text follows this struct */
 	bool is_for_log; /* the text is then a plain address instead */
 	int64_t full_ms;
-	uint64_t nsuppressed; /* since the last report */
+	uint64_t share_bytes; /* taken from the nearly full volume */
+
+	/* since the last report */
+	uint64_t nsuppressed;
+	uint64_t npermitted; /* of these */
 } Bucket;
 
 static void *by_client; /* a tree of tsearch() */
@@ -44,8 +56,11 @@ static TAILQ_HEAD(, Bucket) buckets = TAILQ_HEAD_INITIALIZER(buckets);
 static uint32_t nbuckets;
 static int64_t report_ms; /* when the counts are reported next */
 static AuditLimitReportFn report_fn;
+static int64_t shared_bytes;  /* see auditlimit_set_space() */
+static int64_t new_shares_ms; /* when all share_bytes return to 0 */
 
 static bool take(Bucket *bucket, size_t bytes, int64_t now_ms);
+static void renew_shares(void);
 static Bytes describe(const AuditClient *client);
 static Bytes network_text(HbaOrigin origin, char text[ADDRESS_TEXT_BYTES]);
 static void put_member(Buf *out, const char *name, Bytes text);
@@ -60,7 +75,8 @@ auditlimit_begin(AuditLimitReportFn fn)
 {
 	Assert(nbuckets == 0);
 	report_fn = fn;
-	report_ms = 0;
+	report_ms = new_shares_ms = 0;
+	shared_bytes = -1;
 }
 
 /* The counts exist only in this process. */
@@ -71,6 +87,21 @@ auditlimit_end(void)
 		forget(TAILQ_FIRST(&buckets));
 }
 
+bool
+auditlimit_is_nearly_full(uint64_t free_bytes, uint64_t total_bytes)
+{
+	return free_bytes < total_bytes / 8 && free_bytes < MAX_SHARED_BYTES;
+}
+
+/* The shares of one shortage do not count in the next. */
+void
+auditlimit_set_space(int64_t free_bytes)
+{
+	if (free_bytes < 0)
+		new_shares_ms = 0;
+	shared_bytes = free_bytes;
+}
+
 /* Charge the event to the client's bucket for the audit. */
 bool
 auditlimit_admit(const AuditClient *client, size_t bytes, int64_t now_ms)
@@ -78,6 +109,37 @@ auditlimit_admit(const AuditClient *client, size_t bytes, int64_t now_ms)
 	if (take(use_bucket(describe(client)), bytes, now_ms))
 		return true;
 	counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
+	return false;
+}
+
+/*
+ * The events are admitted together or not at all, because the requests that
+ * wait for them get one reply.
+ */
+bool
+auditlimit_admit_permitted(const AuditClient *client, size_t bytes,
+						   uint32_t nevents, int64_t now_ms)
+{
+	Bucket *bucket;
+
+	if (likely(shared_bytes < 0) || nevents == 0)
+		return true;
+	if (now_ms >= new_shares_ms)
+	{
+		renew_shares();
+		new_shares_ms = now_ms + AUDITLIMIT_SHARE_MS;
+	}
+	bucket = use_bucket(describe(client));
+	if (bucket->share_bytes < (uint64_t) shared_bytes ||
+		take(bucket, bytes, now_ms))
+	{
+		bucket->share_bytes += bytes;
+		return true;
+	}
+	/* take() has counted one */
+	bucket->nsuppressed += nevents - 1;
+	bucket->npermitted += nevents;
+	counter_add(COUNTER_AUDIT_SUPPRESSED, nevents);
 	return false;
 }
 
@@ -92,7 +154,7 @@ auditlimit_may_log(const HbaOrigin *origin)
 	return take(bucket, LOG_LINE_BYTES, clock_monotonic_ms());
 }
 
-/* Report the counts if that is due, and drop the buckets that are full. */
+/* Report the counts if that is due, and drop the buckets that say nothing. */
 int64_t
 auditlimit_work(int64_t now_ms)
 {
@@ -106,7 +168,8 @@ auditlimit_work(int64_t now_ms)
 		{
 			next = TAILQ_NEXT(bucket, link);
 			report(bucket);
-			if (bucket->full_ms <= now_ms)
+			if (bucket->full_ms <= now_ms &&
+				(bucket->share_bytes == 0 || now_ms >= new_shares_ms))
 				forget(bucket);
 		}
 	}
@@ -130,6 +193,16 @@ take(Bucket *bucket, size_t bytes, int64_t now_ms)
 	}
 	bucket->full_ms += (int64_t) bytes / AUDITLIMIT_BYTES_PER_MS;
 	return true;
+}
+
+/* Forget what the clients have taken from a nearly full volume. */
+static void
+renew_shares(void)
+{
+	Bucket *bucket;
+
+	TAILQ_FOREACH (bucket, &buckets, link)
+		bucket->share_bytes = 0;
 }
 
 /* The key of a client's bucket.  It is valid until the next call. */
@@ -208,8 +281,8 @@ report(Bucket *bucket)
 			" further messages about rejected credentials from %.*s were suppressed",
 			bucket->nsuppressed, (int) bucket->client.len, bucket->client.data);
 	else if (bucket->nsuppressed > 0)
-		report_fn(bucket->client, bucket->nsuppressed);
-	bucket->nsuppressed = 0;
+		report_fn(bucket->client, bucket->nsuppressed, bucket->npermitted);
+	bucket->nsuppressed = bucket->npermitted = 0;
 }
 
 /* Report the bucket's count, and free the bucket. */

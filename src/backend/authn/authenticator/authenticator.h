@@ -259,7 +259,10 @@ extern void auditqueue_end(void);
  */
 extern void auditqueue_note_rescue(const char *requester);
 
-/* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
+/*
+ * error: ERR_NONE, ERR_NOT_AUDITED if a module has not kept the event, or
+ * ERR_AUDIT_SHARE_USED if the event was suppressed for lack of space.
+ */
 typedef void (*AuditDoneFn)(void *arg, ErrCode error);
 
 /* If true, a login must wait for its event, which would be lost otherwise. */

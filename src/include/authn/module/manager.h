@@ -78,6 +78,15 @@ extern int64_t module_silent_since_ms(const ModuleUse *use);
  */
 extern bool module_has_function(const ModuleUse *use, ModuleCall call);
 
+/* The latest clav_audit_space() of a module; all zero if there was none. */
+typedef struct ModuleSpace
+{
+	uint64_t free_bytes;
+	uint64_t total_bytes;
+} ModuleSpace;
+
+extern ModuleSpace module_space(const ModuleUse *use);
+
 /* Does the module have no running process, because its latest start failed? */
 extern bool module_cannot_start(const ModuleUse *use);
 

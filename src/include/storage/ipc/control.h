@@ -207,6 +207,11 @@ typedef struct ControlReports
 {
 	/* by the authenticator: a module has not kept the latest audit events */
 	_Atomic bool audit_is_failing;
+	/* by the authenticator: the fullest volume of a sink; 0 of 0: none is known
+	 */
+	_Atomic uint64_t audit_free_bytes;
+	_Atomic uint64_t audit_total_bytes;
+	_Atomic bool audit_is_nearly_full;
 	/* by the authenticator: a module that all clients need cannot start */
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
