@@ -25,7 +25,13 @@ enum
 #undef CONDITION
 
 	/* not a fault: the other members can take over this one's clients */
-	MAJORITY_IS_WELL = (ConditionSet) 1 << 63
+	MAJORITY_IS_WELL = (ConditionSet) 1 << 63,
+
+	/* release 3.0 would take these for CONDITION_UNKNOWN, which is no service
+	 */
+	CONDITIONS_OF_FORMAT_9 = CONDITION_AUDIT_INCOMPLETE |
+							 CONDITION_ARCHIVE_FAILING |
+							 CONDITION_AUDIT_NEARLY_FULL
 };
 
 typedef enum ConditionEffect

@@ -61,3 +61,8 @@ CONDITION(CONDITION_NEARLY_FULL, 31, "nearly full", EFFECT_PARTIAL_SERVICE, "the
 /* Clients notice nothing. */
 CONDITION(CONDITION_TABLES_DAMAGED, 28, "damaged", EFFECT_MAY_NOT_RESTART, "a table file is damaged, so the member may be unable to restart", "runbooks.md#a-damaged-file")
 CONDITION(CONDITION_MASTER_KEY_MISSING, 29, "key missing", EFFECT_MAY_NOT_RESTART, "the master key is missing, so the member would be unable to restart", "runbooks.md#a-lost-master-key")
+
+/* The same, but records are lost or at risk.  These are CONDITIONS_OF_FORMAT_9. */
+CONDITION(CONDITION_AUDIT_INCOMPLETE, 32, "audit incomplete", 0, "audit events were not recorded during the last minute", "runbooks.md#a-failing-audit-or-module")
+CONDITION(CONDITION_ARCHIVE_FAILING, 33, "archive failing", 0, "changes do not reach the archive, or it has a new gap", "monitoring.md#clavigerarchivefails")
+CONDITION(CONDITION_AUDIT_NEARLY_FULL, 34, "audit nearly full", 0, "the volume of the audit log is nearly full", "runbooks.md#a-failing-audit-or-module")

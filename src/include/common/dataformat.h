@@ -38,6 +38,10 @@ ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_QUALIFIED_NAMES);
 #define DATA_FORMAT_PROFILES 9
 ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_PROFILES);
 
+/* Members report CONDITIONS_OF_FORMAT_9 to each other (common/condition.h). */
+#define DATA_FORMAT_RECORD_STATES 9
+ASSERT_FORMAT_IS_NEWEST(DATA_FORMAT_RECORD_STATES);
+
 /* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 

@@ -11,11 +11,13 @@
 #include "common/memberpolicy.h"
 #include "metrics.h"
 #include "state/membership/member.h"
+#include "storage/ipc/control.h"
 
 #define RELEASE_METRIC "claviger_member_newest_data_format"
 #define POLICY_METRIC "claviger_policy_difference"
 
 static void put_state(Buf *out);
+static void put_audit_space(Buf *out);
 static void put_cluster(Buf *out);
 static void put_release(Buf *out, const MemberStatus *member);
 static void put_difference(Buf *out, const MemberStatus *member);
@@ -43,6 +45,7 @@ metrics_write_members(Buf *out)
 	for (size_t i = 0; i < lengthof(status->members); i++)
 		put_difference(out, &status->members[i]);
 	put_state(out);
+	put_audit_space(out);
 	put_cluster(out);
 }
 
@@ -74,6 +77,23 @@ put_state(Buf *out)
 	metrics_put_value(out, "claviger_store_full", "gauge",
 					  "1 while this member refuses writes for lack of memory.",
 					  (conditions & CONDITION_MEMORY_FULL) != 0);
+}
+
+/* Append the space of the audit's volume, if a sink reports it. */
+static void
+put_audit_space(Buf *out)
+{
+	const ControlReports *reports = control_reports();
+
+	if (reports->audit_total_bytes == 0)
+		return;
+	metrics_put_value(out, "claviger_audit_free_bytes", "gauge",
+					  "Free space on the volume of the audit log.",
+					  reports->audit_free_bytes);
+	metrics_put_value(
+		out, "claviger_audit_nearly_full", "gauge",
+		"1 while each user is limited to a share of the audit log's free space.",
+		reports->audit_is_nearly_full);
 }
 
 /* Append the metrics that show the cluster as this member sees it. */

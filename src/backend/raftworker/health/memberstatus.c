@@ -238,13 +238,18 @@ memberstatus_may_serve(void)
 	return true;
 }
 
+/* Send this member's report, without what an older member would misread. */
 static void
 send_report(void)
 {
 	static Buf frame;
+	MemberReport report = own;
 
+	if (store_pin()->format < DATA_FORMAT_RECORD_STATES)
+		report.conditions &= ~CONDITIONS_OF_FORMAT_9;
+	store_unpin();
 	frame.len = 0;
-	memberreport_encode(&own, &frame);
+	memberreport_encode(&report, &frame);
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
 		uint64_t id = atomic_load(&raftstatus_get()->members[i].id);

@@ -46,12 +46,24 @@
 /* above all that submission.c takes from this member's own clients */
 #define OWN_BYTES (server_budget.log_queue_bytes / 4 * 5)
 
+/* a state that reports a loss lasts so long after the last one */
+#define LOSS_SHOWN_MS 60000
+/* longer than the pause before the archiver tries again */
+#define ARCHIVE_RETRY_MS 3000
+
 /* a number that should keep changing, and for how long it has not */
 typedef struct Progress
 {
 	uint64_t value;
 	StallTimer timer;
 } Progress;
+
+/* a number that changes with each failure, and when it last did */
+typedef struct Failures
+{
+	uint64_t value;
+	int64_t changed_ms; /* 0: never */
+} Failures;
 
 static struct
 {
@@ -65,11 +77,15 @@ static struct
 	Progress fault;	 /* EFFECT_IMPAIRS if a fault has that effect, else 0 */
 	Progress apply;
 	Progress postmaster;
+	Failures audit;
+	Failures archive;
 } me;
 
 static void note_shortage(void);
 static void note_capacity(void);
 static void note_reports(void);
+static void note_records(void);
+static bool has_failed_within(Failures *failures, uint64_t value, int64_t ms);
 static void note_raft(void);
 static void note_lags(void);
 static void note_lag(ConditionSet condition, int64_t waited_ms,
@@ -97,6 +113,7 @@ monitor_work(void)
 	me.next_poll_ms = clock_coarse_ms() + POLL_INTERVAL_MS;
 	note_capacity();
 	note_reports();
+	note_records();
 	note_raft();
 	note_lags();
 	note_majority();
@@ -162,6 +179,35 @@ note_reports(void)
 	raftstatus_note(CONDITION_POSTMASTER_STALLED,
 					unchanged_ms(&me.postmaster, reports->postmaster_heartbeat,
 								 true) >= STALL_MS);
+}
+
+/* Report whether the audit or the archive loses records, or soon will. */
+static void
+note_records(void)
+{
+	const ControlReports *reports = control_reports();
+	const ArchiveStatus *archive = &raftstatus_get()->archive;
+	const bool has_lost_events = has_failed_within(
+		&me.audit, counter_get(COUNTER_AUDIT_LOST), LOSS_SHOWN_MS);
+	const bool cannot_archive =
+		has_failed_within(&me.archive, archive->failures, ARCHIVE_RETRY_MS);
+
+	raftstatus_note(CONDITION_AUDIT_INCOMPLETE,
+					has_lost_events || reports->audit_is_failing);
+	raftstatus_note(CONDITION_AUDIT_NEARLY_FULL, reports->audit_is_nearly_full);
+	raftstatus_note(CONDITION_ARCHIVE_FAILING,
+					cannot_archive || llabs(clock_system_ms() -
+											archive->gap_ms) < LOSS_SHOWN_MS);
+}
+
+/* Has a count of failures, which is now `value`, changed in the last ms? */
+static bool
+has_failed_within(Failures *failures, uint64_t value, int64_t ms)
+{
+	if (value != failures->value)
+		*failures = (Failures) {value, clock_coarse_ms()};
+	return failures->changed_ms != 0 &&
+		   clock_coarse_ms() - failures->changed_ms < ms;
 }
 
 /* The conditions that follow from raft and from the replicated state. */
