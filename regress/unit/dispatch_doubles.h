@@ -50,6 +50,7 @@
 #include "state/mvcc/vlog.h"
 #include "state/snapshot/walk.h"
 #include "state/watch/watch.h"
+#include "storage/ipc/auditfilter.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/procstat_credential.h"
@@ -1284,6 +1285,29 @@ explain_find_source(const StoreVersion *v, const Identity *identity,
 					const AccessOp *failed, Bytes sources)
 {
 	return (PolicySource) {.module = BYTES_EMPTY};
+}
+
+bool
+explain_permits_part(const StoreVersion *v, const Identity *identity,
+					 uint32_t access, const KeyRange *keys, MemContext *mcx)
+{
+	return true;
+}
+
+/* Some keys are chosen and some are not, so that fuzzing reaches both cases. */
+AuditFilter
+auditfilter_get(void)
+{
+	static KeyRange chosen;
+
+	chosen = keyrange_make(BYTES_LITERAL("k"), BYTES_LITERAL("l"));
+	return (AuditFilter) {&chosen, 1};
+}
+
+uint64_t
+auditfilter_round(void)
+{
+	return 1;
 }
 
 ControlReports *

@@ -16,7 +16,7 @@
 
 #define DOUBLE_BYTES 100
 
-static void *double_memory[13];
+static void *double_memory[14];
 static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
@@ -45,6 +45,7 @@ DOUBLE_INIT(9)
 DOUBLE_INIT(10)
 DOUBLE_INIT(11)
 DOUBLE_INIT(12)
+DOUBLE_INIT(13)
 
 static void
 double_reap(int slot)
@@ -73,6 +74,7 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 	[SUBSYSTEM_CALL_HISTORY] = {double_size, double_init_7, NULL, NULL},
 	[SUBSYSTEM_TRAFFIC] = {double_size, double_init_12, NULL, NULL},
 	[SUBSYSTEM_VALIDITY] = {double_size, double_init_1, double_reap, NULL},
+	[SUBSYSTEM_AUDIT_FILTER] = {double_size, double_init_13, NULL, NULL},
 	[SUBSYSTEM_PUBLISHED] = {published_shmem_size, published_shmem_init, NULL,
 							 NULL},
 };

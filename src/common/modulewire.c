@@ -9,7 +9,7 @@
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
  *            expires_s u64, recheck_s u64, text, n u64, total_bytes u64,
  *            max_processes u32, options, kept, claims, conditions,
- *            credentials u8, issuer, label
+ *            credentials u8, issuer, label, read_prefixes
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -107,6 +107,7 @@ module_report_encode(const ModuleReport *report, Buf *out)
 	buf_put_u8(out, report->credentials);
 	buf_put_bytes(out, report->issuer);
 	buf_put_bytes(out, report->label);
+	buf_put_bytes(out, report->read_prefixes);
 }
 
 bool
@@ -137,7 +138,9 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_bytes(&cur, &report->conditions) ||
 		!cursor_get_u8(&cur, &report->credentials) ||
 		!cursor_get_bytes(&cur, &report->issuer) ||
-		!cursor_get_bytes(&cur, &report->label) || cursor_left(&cur) != 0)
+		!cursor_get_bytes(&cur, &report->label) ||
+		!cursor_get_bytes(&cur, &report->read_prefixes) ||
+		cursor_left(&cur) != 0)
 		return false;
 	report->kind = (ModuleReportKind) kind;
 	report->is_stored = is_stored != 0;

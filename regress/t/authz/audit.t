@@ -203,6 +203,7 @@ def check_events(server):
         [{'access': 'read', 'key': 'a', 'role': 'r'}],
         'the audit event of a watch contains its key',
     )
+    watch.close()  # it would repeat its event after each reload
     text_of(lambda: claviger.Client(server).range(b'a'))
     TAP.equal(
         last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'),

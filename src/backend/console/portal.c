@@ -66,8 +66,8 @@ typedef struct StatementInfo
 
 static PhaseFn run_at_once, identify_user, ask_authenticator, await_usage,
 	fetch_member_rows, begin_query, read_rows, make_report, list_rows,
-	begin_undo, run_undo, check_read_write, check_logout, plan_change, change,
-	write_tag;
+	audit_undo, begin_undo, run_undo, check_read_write, check_logout,
+	plan_change, change, write_tag;
 
 static ExecuteResult advance(Portal *portal, ConsoleError *error);
 static bool has_flag(const Portal *portal, uint32_t flag);
@@ -115,7 +115,7 @@ static PhaseFn *const report_phases[] = {
 static PhaseFn *const access_phases[] = {
 	identify_user, ask_authenticator, make_report, list_rows, write_tag, NULL};
 static PhaseFn *const undo_phases[] = {
-	identify_user, begin_undo, run_undo, write_tag, NULL};
+	identify_user, audit_undo, begin_undo, run_undo, write_tag, NULL};
 static PhaseFn *const change_phases[] = {
 	identify_user, await_usage, check_read_write, plan_change, change,
 	write_tag, NULL};
@@ -902,6 +902,16 @@ on_scan(void *arg, const KeyRange *range)
 						mcx_bytes_dup(portal->mcx, range->end)};
 	portal->awaits_audit = true;
 	return true;
+}
+
+/* UNDO REVISION names no keys, and may read any that the user may read. */
+static ExecuteResult
+audit_undo(Portal *portal, ConsoleError *error)
+{
+	if (!control_hooks_have(MODULE_AUDIT) || has_flag(portal, NAMES_KEYS))
+		return EXECUTE_DONE;
+	portal->scan = (KeyRange) {.kind = KEYRANGE_FROM};
+	return audit_scan(portal, error);
 }
 
 /* Tell the audit of portal->scan.  EXECUTE_DONE: the query may go on. */

@@ -181,9 +181,10 @@ hbareload_publish(void)
 						 result_part(&results_in_force, RESULT_RULES));
 	(void) published_set(PUBLISHED_MODULES,
 						 result_part(&results_in_force, RESULT_MODULES));
-	/* the authenticator finds out what they are for */
-	control_note_hooks(hba_hook_module(0) != NULL || !guc_rbac ? UINT64_MAX :
-																 0);
+	/* only the authenticator clears bits, so it knows of each gap in the audit
+	 */
+	if (hba_hook_module(0) != NULL || !guc_rbac)
+		control_note_hooks(UINT64_MAX);
 }
 
 /*

@@ -19,6 +19,7 @@
 #include "postmaster/subsystems.h"
 #include "request/callhistory.h"
 #include "state/mvcc/valuecipher.h"
+#include "storage/ipc/auditfilter.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/procstat.h"

@@ -57,6 +57,9 @@ extern void audit_late_result(const Completion *done);
 /* The handler has finished, and req->response.error is its result. */
 extern void audit_before_response(Request *req);
 
+/* Did a round begin since the last call?  All watches need a recheck then. */
+extern bool audit_has_new_round(void);
+
 /* The request ends. */
 extern void audit_forget(Request *req);
 

@@ -285,6 +285,8 @@ request_recheck_access(Request *req, const StoreVersion *v,
 				   ERR_TOKEN_REVOKED :
 				   error;
 	usagereport_note(v, &req->auth.identity, access);
+	if (request_audit_is_due(req))
+		request_repeat_audit(req, access);
 	request_schedule_recheck(req, v);
 	return ERR_NONE;
 }

@@ -191,6 +191,8 @@ requests_on_completions(void)
 		ring_completion_done();
 	}
 	follow_credentials();
+	if (unlikely(audit_has_new_round()))
+		watch_recheck_now();
 	servicecall_on_replies();
 	pending_send_unsent();
 }

@@ -121,6 +121,13 @@ extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 /* The same for other needs, and only on this version. */
 extern ErrCode request_recheck_access(Request *req, const StoreVersion *v,
 									  const AccessList *access);
+/*
+ * A request that keeps reading repeats its audit event from time to time, which
+ * request_recheck_access() sees to.  If it has several watches, it must ask
+ * first whether that is due, and pass the ranges of them all, as NEED_READ.
+ */
+extern bool request_audit_is_due(const Request *req);
+extern void request_repeat_audit(Request *req, const AccessList *access);
 /* After watch_start(): have the watch checked again when time requires that. */
 extern void request_schedule_recheck(const Request *req, const StoreVersion *v);
 

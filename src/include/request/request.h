@@ -293,7 +293,8 @@ typedef struct ReqAudit
 
 	Bytes last_event;	/* of a unary request */
 	Buf deferred;		/* the events of a change that may yet be refused */
-	bool defers_read;	/* that change also reads keys, and reads are audited */
+	bool defers_read;	/* it reads keys whose reads are audited */
+	uint64_t round;		/* auditfilter_round() at its first or repeated event */
 	uint32_t nevents;	/* that are not yet acknowledged */
 	bool has_failed;	/* a required event was not recorded, */
 	bool is_suppressed; /* and the reason is ERR_AUDIT_SHARE_USED */

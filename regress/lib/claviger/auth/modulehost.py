@@ -109,6 +109,7 @@ class Report:
         self.recheck = reader.number('q')
         self.text = reader.bytes().decode()
         self.n = reader.number('Q')
+        self.total_bytes = reader.number('Q')
         self.max_processes = reader.number('I')
         self.options = reader.bytes()
         self.kept = list(map(bool, reader.bytes()))

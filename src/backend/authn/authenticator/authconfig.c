@@ -13,6 +13,7 @@
 #include "authenticator.h"
 #include "authn/hba/hba_check.h"
 #include "authn/tokencache.h"
+#include "storage/ipc/auditfilter.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/published.h"
@@ -20,7 +21,9 @@
 static JwtProvider *jwt;
 static uint64_t serial = 1; /* of the HBA rules */
 static uint64_t noted_hooks;
+static bool has_noted_reads; /* of the modules in force */
 
+static void note_audited_reads(void);
 static void take_rules(void);
 
 /*
@@ -69,6 +72,7 @@ authconfig_choose_modules(void)
 
 	/* the postmaster has set all bits */
 	noted_hooks = UINT64_MAX;
+	has_noted_reads = false;
 	module_begin_choice();
 	for (uint32_t i = 0; authconfig_hook_module(i) != NULL; i++)
 		continue;
@@ -104,6 +108,14 @@ authconfig_note_hooks(void)
 	noted_hooks = functions;
 	if (control_reports()->module_is_down != is_down)
 		control_reports()->module_is_down = is_down;
+	if (!has_noted_reads)
+		note_audited_reads();
+}
+
+bool
+authconfig_hooks_are_known(void)
+{
+	return has_noted_reads;
 }
 
 ModuleUse *
@@ -118,6 +130,32 @@ uint64_t
 authconfig_hba_serial(void)
 {
 	return serial;
+}
+
+/*
+ * Publish the prefixes that the audit sinks want, if all modules have started.
+ * Until then the former ones stay, so those that a reload keeps have no gap.
+ */
+static void
+note_audited_reads(void)
+{
+	const ModuleUse *use;
+	Buf all = {0};
+
+	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
+	{
+		if (!module_has_started(use))
+			return;
+	}
+	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
+	{
+		const Bytes prefixes = module_read_prefixes(use);
+
+		buf_append(&all, prefixes.data, prefixes.len);
+	}
+	auditfilter_publish(buf_bytes(&all));
+	buf_free(&all);
+	has_noted_reads = true;
 }
 
 /* Take over the HBA rules that the postmaster has published. */

@@ -64,6 +64,8 @@ extern void authconfig_open_jwt(uint64_t reload_generation);
 extern void authconfig_reload(uint64_t reload_generation);
 extern void authconfig_choose_modules(void);
 extern void authconfig_note_hooks(void);
+/* Do the backends know what each module of the setting `modules` wants? */
+extern bool authconfig_hooks_are_known(void);
 
 /* NULL unless the setting auth_token is jwt */
 extern JwtProvider *authconfig_jwt(void);

@@ -78,6 +78,13 @@ extern int64_t module_silent_since_ms(const ModuleUse *use);
  */
 extern bool module_has_function(const ModuleUse *use, ModuleCall call);
 
+/* Has a process of the module said which functions it has? */
+extern bool module_has_started(const ModuleUse *use);
+
+/* ModuleReport.read_prefixes, once the module has started.  Borrows from use.
+ */
+extern Bytes module_read_prefixes(const ModuleUse *use);
+
 /* The latest clav_audit_space() of a module; all zero if there was none. */
 typedef struct ModuleSpace
 {

@@ -24,4 +24,5 @@ SUBSYSTEM(SUBSYSTEM_PROCSTAT, procstat_shmem_size, procstat_shmem_init, procstat
 SUBSYSTEM(SUBSYSTEM_CALL_HISTORY, callhistory_shmem_size, callhistory_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_TRAFFIC, traffic_shmem_size, traffic_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_VALIDITY, expiry_shmem_size, expiry_shmem_init, NULL, NULL)
+SUBSYSTEM(SUBSYSTEM_AUDIT_FILTER, auditfilter_shmem_size, auditfilter_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_PUBLISHED, published_shmem_size, published_shmem_init, NULL, NULL)
