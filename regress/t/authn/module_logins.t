@@ -273,12 +273,11 @@ def test_names():
 
 
 def events(**members):
-    with open(EVENTS) as file:
-        return [
-            event
-            for event in map(json.loads, claviger.whole_lines(file))
-            if members.items() <= event.items()
-        ]
+    return [
+        event
+        for event in claviger.read_audit(EVENTS)
+        if members.items() <= event.items()
+    ]
 
 
 def test_hang_up():
@@ -437,7 +436,7 @@ def test_backlog():
 
     def read():
         with open(os.open(pipe, os.O_RDWR)) as file:
-            lines.extend(file)
+            lines.extend(claviger.audit_lines(file))
 
     threading.Thread(target=read, daemon=True).start()
     wait_until(

@@ -29,12 +29,7 @@ SECRETS = ('hunter2', 'the value', os.urandom(32).hex())
 
 def events():
     """The decisions; audit_effects.t tests the results."""
-    with open(FILE) as file:
-        return [
-            event
-            for event in map(json.loads, claviger.whole_lines(file))
-            if 'outcome' not in event
-        ]
+    return [e for e in claviger.read_audit(FILE) if 'outcome' not in e]
 
 
 def last(n, condition=lambda: True):
@@ -348,11 +343,15 @@ def check_batches(server):
 def check_padding(server, alice):
     """With audit_required, so each event is there before its answer."""
 
+    def total_size():
+        with open(FILE) as file:
+            return sum(map(len, claviger.audit_lines(file)))
+
     def txn(client, **fields):
         """Its error, its events, and their bytes."""
-        size, n = os.path.getsize(FILE), len(events())
+        size, n = total_size(), len(events())
         error = text_of(lambda: client.call('KV/Txn', **fields))
-        return error, events()[n:], os.path.getsize(FILE) - size
+        return error, events()[n:], total_size() - size
 
     write = lambda key: pb.RequestOp(
         request_put=pb.PutRequest(key=key.encode())
@@ -404,13 +403,12 @@ def check_hashes(server):
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for name in ('Hash', 'HashKV'):
         root.call('Maintenance/' + name)
-    with open(FILE + '.hashes') as file:
-        # the events of check_full_queue() may still be arriving
-        by_root = [
-            e
-            for e in map(json.loads, claviger.whole_lines(file))
-            if e.get('user') == 'root'
-        ]
+    # the events of check_full_queue() may still be arriving
+    by_root = [
+        e
+        for e in claviger.read_audit(FILE + '.hashes')
+        if e.get('user') == 'root'
+    ]
     TAP.equal(
         [(e['rpc'], e['class']) for e in by_root][-2:],
         [('Maintenance/Hash', 'reads'), ('Maintenance/HashKV', 'reads')],
@@ -587,10 +585,10 @@ def check_names(server):
     # for writing as well, or there would be an end after each event
     with open(os.open(FILE + '.slow', os.O_RDWR)) as file:
         # the events of check_full_queue() may still be arriving
+        arriving = map(json.loads, claviger.audit_lines(file))
         found = list(
             itertools.islice(
-                (e for e in map(json.loads, file) if e.get('user') != 'alice'),
-                3,
+                (e for e in arriving if e.get('user') != 'alice'), 3
             )
         )
     TAP.equal(

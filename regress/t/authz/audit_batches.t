@@ -20,8 +20,7 @@ RANGE = 'etcdserverpb.KV/Range'
 
 
 def events(name):
-    with open(path(name)) as file:
-        return [json.loads(line) for line in claviger.whole_lines(file)]
+    return claviger.read_audit(path(name))
 
 
 def keys_of(name):

@@ -64,14 +64,13 @@ def send(who, path, n=1, **fields):
 
 
 def events(who, rpc):
-    with open(FILE) as file:
-        return [
-            event
-            for event in map(json.loads, claviger.whole_lines(file))
-            if event.get('user', event.get('address')) == who
-            and rpc.endswith(event['rpc'])
-            and 'outcome' not in event
-        ]
+    return [
+        event
+        for event in claviger.read_audit(FILE)
+        if event.get('user', event.get('address')) == who
+        and rpc.endswith(event['rpc'])
+        and 'outcome' not in event
+    ]
 
 
 def size(event):

@@ -2,7 +2,6 @@
 """The result of a write waits briefly for the connection's next event, and an
 orderly end of the backend does not lose it."""
 import itertools
-import json
 import os
 import signal
 import time
@@ -37,16 +36,14 @@ class Audited:
 
     def result(self, key):
         """The result event of the put of a key, or None."""
-        with open(self.file) as file:
-            events = map(json.loads, claviger.whole_lines(file))
-            return next(
-                (
-                    event
-                    for event in events
-                    if event.get('operations') == [{'op': 'put', 'key': key}]
-                ),
-                None,
-            )
+        return next(
+            (
+                event
+                for event in claviger.read_audit(self.file)
+                if event.get('operations') == [{'op': 'put', 'key': key}]
+            ),
+            None,
+        )
 
     def catch_up(self):
         """Wait until the file has the events that have reached the

@@ -55,7 +55,7 @@ def test_output(name, reader, writer, **popen):
     """The reader is slow, and another writer competes."""
 
     def read():
-        while not text.endswith(b'END\n'):
+        while b'END\n' not in text:
             text.extend(os.read(reader, 2000))
             time.sleep(0.001)
 
@@ -75,8 +75,11 @@ def test_output(name, reader, writer, **popen):
     client.range(b'k')  # its event follows the result of the last write
     is_over.set()
     threads[0].join()
+    del text[text.index(b'END\n') :]  # a checkpoint may follow
     events = [
-        json.loads(line) for line in text.splitlines(True)[:-1] if line != NOISE
+        json.loads(line)
+        for line in claviger.audit_lines(text.decode().splitlines(True))
+        if line != NOISE.decode()
     ]
     TAP.equal(
         (refusals, len(events), check_audit(text)[0]),

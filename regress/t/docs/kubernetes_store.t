@@ -3,7 +3,6 @@
 they need no container.  regress/packaging/container/kubeadm.t runs the patch
 with kubeadm and a kubelet."""
 import functools
-import json
 import os
 import re
 
@@ -127,11 +126,7 @@ def test_audit():
         server.etcdctl('user', 'add', 'root:pw')[0] == 0
         and server.etcdctl('auth', 'enable')[0] == 0
     )
-    events = lambda: [
-        json.loads(line)
-        for line in open(path).readlines()
-        if line.endswith('\n')
-    ]
+    events = lambda: claviger.read_audit(path)
 
     def recorded(name):
         """The calls that the log has for one round of requests, which ends with

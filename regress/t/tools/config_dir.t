@@ -87,7 +87,10 @@ def new_server():
     run(
         'rm data/claviger_hba.conf; clav_ctl restart -C keys; CLAVIGER_CONFIG_FILE=keys/claviger.conf clav_ctl stop'
     )
-    audit = run('cat keys/audit')
+    # a checkpoint names the classes, too
+    audit = ''.join(
+        claviger.audit_lines(run('cat keys/audit').splitlines(True))
+    )
     TAP.equal(
         [
             word

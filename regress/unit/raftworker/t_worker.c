@@ -162,13 +162,20 @@ test_directory(void **state)
 	remove_tree(dir);
 }
 
+/* datadir_lock(), with the type that status_of() takes */
+static void
+lock(const char *data_dir)
+{
+	(void) datadir_lock(data_dir);
+}
+
 static void
 test_lock(void **state)
 {
 	make_dir();
-	assert_int_equal(status_of(datadir_lock), 0);
-	datadir_lock(dir);
-	assert_int_equal(status_of(datadir_lock), ELOG_EXIT_FATAL);
+	assert_int_equal(status_of(lock), 0);
+	lock(dir);
+	assert_int_equal(status_of(lock), ELOG_EXIT_FATAL);
 	remove_tree(dir);
 }
 

@@ -156,7 +156,7 @@ target_begin(const char *data_dir, bool may_replace)
 	target.dir = data_dir;
 	target.was_missing = datadir_create(data_dir);
 	target.had_lock_file = datadir_has(data_dir, LOCK_FILE);
-	datadir_lock(data_dir);
+	(void) datadir_lock(data_dir);
 	/* a server may have run here while the snapshot was read */
 	target_check(data_dir, may_replace);
 	/* the replaced data is kept, but its reserve would be of no use */

@@ -49,11 +49,21 @@ extern bool datadir_create(const char *data_dir);
 extern void datadir_check_owner(const char *data_dir);
 
 /*
+ * When the lock of a data directory was taken, in ms since 1970.  Every release
+ * writes the lock file then, so its time shows whether a server ran in between.
+ */
+typedef struct DataDirStarts
+{
+	int64_t current_ms;
+	int64_t previous_ms; /* 0: never */
+} DataDirStarts;
+
+/*
  * Check the owner, close the subdirectories with data to other users, and take
  * the lock that keeps a second server out; it is held until the last process
  * that inherited it ends.  FATAL with an explanation.
  */
-extern void datadir_lock(const char *data_dir);
+extern DataDirStarts datadir_lock(const char *data_dir);
 
 /* the log index of the first configuration, which is in the initial state */
 #define BOOTSTRAP_FIRST_INDEX 1

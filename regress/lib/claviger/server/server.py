@@ -751,6 +751,22 @@ def whole_lines(file):
     return itertools.takewhile(lambda line: line.endswith('\n'), file)
 
 
+def audit_lines(file):
+    """The whole lines of an audit log without its checkpoints, which the server
+    may write at any time."""
+    return (
+        line
+        for line in whole_lines(file)
+        if '"rpc":"Control/Checkpoint"' not in line
+    )
+
+
+def read_audit(path):
+    """The events that an audit log has now, except for checkpoints."""
+    with open(path) as file:
+        return [json.loads(line) for line in audit_lines(file)]
+
+
 def audit_events(path, **fields):
     """The events with these fields in a file of the module audit_log, as soon
     as there is one."""

@@ -63,9 +63,12 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	authconfig_choose_modules();
 	validate_begin();
 	auditqueue_begin();
+	auditcheckpoint_begin();
 	/* the first wait takes the settings of a reload since the fork */
 	while (auxprocess_wait(sleep_ms))
 		sleep_ms = work();
+	auditqueue_drain();
+	auditcheckpoint_end();
 	auditqueue_end();
 	auxprocess_end();
 }
@@ -96,6 +99,7 @@ work(void)
 	next_ms = clock_earlier(next_ms, login_work());
 	next_ms = clock_earlier(next_ms, externaltoken_work());
 	next_ms = clock_earlier(next_ms, auditqueue_work());
+	next_ms = clock_earlier(next_ms, auditcheckpoint_work());
 	next_ms = clock_earlier(next_ms, rescue_work());
 	next_ms = clock_earlier(next_ms, usagebatch_work());
 	/* last, because the steps above send requests to modules */
@@ -117,6 +121,7 @@ reload_if_requested(void)
 	reload_generation = generation;
 	login_reload();
 	authconfig_reload(generation);
+	auditcheckpoint_reload();
 	/* a backend may have keys that the new rules would refuse */
 	valuecipher_note_revocation();
 }

@@ -7,7 +7,7 @@
  *  authenticator.c
  *  login.c  rescue.c  staleness_probe.c  expiry.c
  *  validate.c  faildelay.c  issuer_setup.c
- *  externaltoken.c
+ *  externaltoken.c  auditcheckpoint.c
  *  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c  moduleuser.c
  *  authconfig.c  authreply.c  keyissue.c  refusedcert.c
  *  authn/module/manager.c
@@ -252,8 +252,18 @@ extern void usagebatch_note_accepted(const Identity *identity,
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t usagebatch_work(void);
 
+/* ---- auditcheckpoint.c ---- */
+extern void auditcheckpoint_begin(void);
+extern void auditcheckpoint_reload(void);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t auditcheckpoint_work(void);
+/* Between auditqueue_drain() and auditqueue_end(). */
+extern void auditcheckpoint_end(void);
+
 /* ---- auditqueue.c ---- */
 extern void auditqueue_begin(void);
+/* At the end: wait for the sinks.  All calls together have a time limit. */
+extern void auditqueue_drain(void);
 extern void auditqueue_end(void);
 /*
  * `clav_ctl rescue` has given root a new password.  requester: the person who
@@ -289,6 +299,16 @@ extern void auditqueue_note_login(const LoginEvent *login, AuditDoneFn done,
 								  void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
+/* After a flush: are the sinks done with the events that waited then? */
+extern void auditqueue_flush(void);
+extern bool auditqueue_is_flushed(void);
+/*
+ * Give the modules an event with these members, each after a comma.  Its
+ * failure is no loss.  done may be called before this returns.
+ */
+extern void auditqueue_note_checkpoint(Bytes members, AuditDoneFn done);
+/* Append a comma and a member with a time (ms since 1970) to an event. */
+extern void auditqueue_put_time(Buf *event, const char *name, int64_t time_ms);
 /* Keep the label for the login event that a backend will send for a token. */
 extern void auditqueue_note_label(const Identity *identity, const Label *label);
 

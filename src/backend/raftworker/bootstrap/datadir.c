@@ -47,6 +47,7 @@ static int lock_fd = -1;
 static bool make_with_parents(char *path);
 static int open_for_lock(const char *path, int write_fd);
 static bool take_lock(const char *path, pid_t *holder);
+static int64_t written_ms(int fd);
 static void remove_stale_files(const char *data_dir);
 static void spare_path(char *path, const char *dir, const char *name);
 static bool is_private_file(const struct stat *st);
@@ -121,11 +122,12 @@ datadir_check_owner(const char *data_dir)
  * its predecessor could still serve or write.  Their descriptor is read-only,
  * because clav_ctl trusts the file and a backend must not fill the volume.
  */
-void
+DataDirStarts
 datadir_lock(const char *data_dir)
 {
 	char path[PATH_MAX];
 	char text[32] = "";
+	DataDirStarts starts;
 	pid_t holder;
 	int write_fd;
 	int n;
@@ -143,13 +145,16 @@ datadir_lock(const char *data_dir)
 			(int) holder);
 	remove_stale_files(data_dir);
 	datadir_use_reserve(data_dir, "tables", reserve_draw_if_full);
+	starts.previous_ms = written_ms(write_fd);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
 	/* in this order, so that the file keeps its block */
 	if (pwrite(write_fd, text, (size_t) n, 0) != n ||
 		ftruncate(write_fd, n) != 0)
 		elog_fatal("could not write lock file \"%s\": %m", path);
+	starts.current_ms = written_ms(write_fd);
 	close(write_fd);
 	close_to_others(data_dir);
+	return starts;
 }
 
 /*
@@ -676,4 +681,16 @@ check_contents(const char *data_dir)
 			"Move it elsewhere, or specify another directory with --data-dir.",
 			"directory \"%s\" contains \"%s\" but was not created by claviger",
 			data_dir, name);
+}
+
+/* When a file was last written, in ms since 1970; 0 if it is empty. */
+static int64_t
+written_ms(int fd)
+{
+	struct stat status;
+
+	if (fstat(fd, &status) != 0 || status.st_size == 0)
+		return 0;
+	return (int64_t) status.st_mtim.tv_sec * 1000 +
+		   status.st_mtim.tv_nsec / 1000000;
 }

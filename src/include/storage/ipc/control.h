@@ -215,6 +215,12 @@ typedef struct ControlReports
 	/* by the authenticator: a module that all clients need cannot start */
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
+	/*
+	 * by the postmaster, before any fork: DataDirStarts of datadir_lock().
+	 * After a crash, the previous start is 0.
+	 */
+	int64_t started_ms;
+	int64_t previous_start_ms;
 	/* by the postmaster: the conditions that it has found */
 	_Atomic ConditionSet conditions;
 	/* by the postmaster: changes once a second while it accepts connections */
