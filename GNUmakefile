@@ -38,7 +38,8 @@ SERVER := $(BIN)/claviger
 MODULE := $(BIN)/clav_module
 TOOL_NAMES := archivecleanup bench check ctl dump follow logdump module restore
 TOOLS := $(TOOL_NAMES:%=$(BIN)/clav_%) $(BIN)/clavsql
-PROGRAMS := $(SERVER) $(TOOLS) $(BIN)/clav_backup
+SCRIPTS := $(BIN)/clav_audit $(BIN)/clav_backup
+PROGRAMS := $(SERVER) $(TOOLS) $(SCRIPTS)
 
 UNIT := $(patsubst regress/%.c,$(BUILDDIR)/%,$(call sources_in,regress/unit))
 FUZZ := $(patsubst regress/%.c,$(BUILDDIR)/%,$(wildcard regress/fuzz/fuzz_*.c))
@@ -89,9 +90,11 @@ $(TOOLS_OBJ): LTO += -ffat-lto-objects -ffunction-sections
 $(TOOLS): private LTO = -fno-lto -Wl,--gc-sections
 endif
 
-$(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/include/server.h
+$(BIN)/clav_audit: src/frontend/audit/clav_audit.py
+$(BIN)/clav_backup: src/frontend/backup/clav_backup.sh
+$(SCRIPTS): src/include/server.h
 	@mkdir -p $(@D)
-	sed 's/@VERSION@/$(VERSION)/' $< >$@
+	sed 's/@VERSION@/$(VERSION)/' $(filter src/frontend/%,$^) >$@
 	chmod 755 $@
 
 # ---- modules: each sees the installed headers only ----

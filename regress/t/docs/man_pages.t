@@ -60,6 +60,13 @@ def parsed_options(name):
         found |= {'-' + c for c in letters if c.isalnum()} | {
             '--' + word.rstrip(':') for word in words.split(',')
         }
+    for letters, words in re.findall(
+        r"gnu_getopt\(\s+\S+\s+'(.*)',\s+'(.*)'", source
+    ):
+        # a Python script
+        found |= {'-' + c for c in letters if c.isalnum()} | {
+            '--' + word.rstrip('=') for word in words.split()
+        }
     if is_server:
         found |= {'-h', '--help', '--version'} | {
             '--' + setting.replace('_', '-') for setting in settings()

@@ -60,6 +60,7 @@ tap.equal(
 tap.equal(
     {
         'bin/claviger',
+        'bin/clav_audit',
         'bin/clav_backup',
         'include/claviger/module.h',
         'lib/claviger/audit_log.so',
