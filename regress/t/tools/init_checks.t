@@ -194,6 +194,25 @@ check_refused(
 )
 
 shell = document.Shell()
+for prefixes in "''", '/a/,', "'/a/, /b/'", "'/a/;abac'":
+    TAP.contains(
+        ctl(shell, 'init %s --audit-reads %s' % (CLUSTER, prefixes)).stdout,
+        '--audit-reads needs prefixes',
+        'init refuses to audit the reads of ' + prefixes,
+    )
+shell.run('clav_ctl init %s --audit-reads /pay/,/hr/' % CLUSTER)
+TAP.unlike(
+    shell.run('clav_ctl init -C conf --add b=elsewhere'),
+    '/pay/',
+    'init --add does not take the prefixes for paths',
+)
+TAP.equal(
+    shell.run("grep -c ' reads=/pay/,/hr/\"' conf/[ab]/claviger.conf"),
+    'conf/a/claviger.conf:1\nconf/b/claviger.conf:1\n',
+    'each member audits the reads that init --audit-reads names',
+)
+
+shell = document.Shell()
 shell.run(
     'openssl rand -hex 32 >key; chmod 600 key; ln -s elsewhere data.audit'
 )

@@ -100,6 +100,7 @@ main(int argc, char **argv)
 		{"from", required_argument, NULL, 'F'},
 		{"auth", no_argument, NULL, 'U'},
 		{"audit-file", required_argument, NULL, 'a'},
+		{"audit-reads", required_argument, NULL, 'r'},
 		{"encrypt", required_argument, NULL, 'E'},
 		{"ca-dir", required_argument, NULL, 'c'},
 		{"days", required_argument, NULL, 'd'},
@@ -209,6 +210,9 @@ main(int argc, char **argv)
 				break;
 			case 'a':
 				options.audit_file = optarg;
+				break;
+			case 'r':
+				options.audit_reads = optarg;
 				break;
 			case 'E':
 				options.key_dir = optarg;
@@ -421,6 +425,8 @@ print_help(FILE *out)
 		"      --web             init --cluster --auth: serve the web console on port\n"
 		"                        2377\n"
 		"      --audit-file FILE  init --auth: write the audit log to FILE\n"
+		"      --audit-reads PREFIXES  init --auth: also audit the reads of keys with\n"
+		"                        these prefixes, which are separated by commas\n"
 		"      --encrypt PATH    init: encrypt the data with the keys in PATH, creating\n"
 		"                        any that are missing; -C defaults to PATH\n"
 		"      --add MEMBER      init: add a member to the cluster in DIR\n"

@@ -46,14 +46,15 @@ typedef struct CtlOptions
 	bool with_web;			   /* likewise */
 	const char *etcd_config;   /* init --cluster; NULL: not given */
 	CtlEtcd etcd;
-	const char *source_dir; /* init --add: the member whose policy it gets */
-	bool with_auth;			/* init */
-	const char *audit_file; /* init --auth; NULL: the default */
-	const char *key_dir;	/* init --encrypt; NULL: no encryption */
-	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
-	int days;				/* issue, expiry; -1: not given */
-	bool is_for_peers;		/* change-ca */
-	bool is_forced;			/* --force */
+	const char *source_dir;	 /* init --add: the member whose policy it gets */
+	bool with_auth;			 /* init */
+	const char *audit_file;	 /* init --auth; NULL: the default */
+	const char *audit_reads; /* init --auth; NULL: none */
+	const char *key_dir;	 /* init --encrypt; NULL: no encryption */
+	const char *ca_dir;		 /* of a single server's CA; NULL: DIR/tls */
+	int days;				 /* issue, expiry; -1: not given */
+	bool is_for_peers;		 /* change-ca */
+	bool is_forced;			 /* --force */
 	int timeout_sec;
 	bool with_tls;
 	int nserver_args; /* behind "--" */

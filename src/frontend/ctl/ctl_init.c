@@ -25,6 +25,7 @@
 /* this layer and below */
 #include "authn/hba/hba.h"
 #include "backup/etcddir.h"
+#include "common/modulewire.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
 
@@ -43,6 +44,7 @@ typedef struct TlsSetup
 } TlsSetup;
 
 static void check_options(const CtlOptions *options);
+static bool is_prefix_list(const char *list);
 static void check_cluster_options(const CtlOptions *options);
 static void check_directories(const CtlOptions *options);
 static int init_server(const CtlOptions *options);
@@ -128,6 +130,16 @@ check_options(const CtlOptions *options)
 		errx(CTL_USAGE, "--auth requires --tls or --cluster");
 	if (options->audit_file != NULL && !options->with_auth)
 		errx(CTL_USAGE, "--audit-file requires --auth");
+	if (options->audit_reads != NULL && !options->with_auth)
+		errx(CTL_USAGE, "--audit-reads requires --auth");
+	if (options->audit_reads != NULL && !is_prefix_list(options->audit_reads))
+		errx(
+			CTL_USAGE,
+			"--audit-reads needs prefixes such as /pay/,/hr/ without spaces, quotes, semicolons or backslashes");
+	if (options->audit_reads != NULL && ctl_has_own_modules(options))
+		errx(
+			CTL_USAGE,
+			"--modules replaces the audit log, so it cannot be used with --audit-reads");
 	if (options->source_dir != NULL && options->new_member == NULL)
 		errx(CTL_USAGE, "--from requires --add");
 	if (options->key_dir != NULL && options->new_member != NULL)
@@ -175,6 +187,19 @@ check_cluster_options(const CtlOptions *options)
 		errx(CTL_USAGE,
 			 "with --systemd, the data directory is " CTL_UNIT_DATA_DIR
 			 "; omit -D");
+}
+
+/* Can this be the option "reads" of audit_log, without any quoting? */
+static bool
+is_prefix_list(const char *list)
+{
+	for (const char *c = list; *c != '\0'; c++)
+	{
+		if ((unsigned char) *c <= ' ' || strchr("\"';\\", *c) != NULL)
+			return false;
+	}
+	return strstr(ctl_text(",%s,", list), ",,") == NULL &&
+		   strlen(list) < MODULE_MAX_READ_PREFIX_BYTES;
 }
 
 /* End the program if a path is in the data directory, or cannot be written. */

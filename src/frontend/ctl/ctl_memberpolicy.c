@@ -101,6 +101,7 @@ static const char *adapt_list(const char *name, const char *list,
 static const char *adapt_url(const char *name, const char *url);
 static const char *adapt_options(const char *origin, const char *text,
 								 PathUse use);
+static bool is_key_option(Bytes text);
 static const char *adapt_path(const char *origin, const char *path,
 							  PathUse use);
 static void report_outside(const char *origin, const char *path, PathUse use);
@@ -269,7 +270,8 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 /* ---- settings ---- */
 
 /*
- * Throttle failed logins, and audit everything except permitted reads of keys.
+ * Throttle failed logins, and audit everything except permitted reads of keys
+ * that --audit-reads does not name.
  */
 static void
 put_modules(const CtlOptions *options, Buf *settings)
@@ -285,14 +287,20 @@ put_modules(const CtlOptions *options, Buf *settings)
 	}
 	buf_printf(
 		settings,
-		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots\";\n",
-		file);
+		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots%s\";\n",
+		file,
+		options->audit_reads != NULL ?
+			ctl_text(" reads=%s", options->audit_reads) :
+			"");
 	/* the packages configure logrotate for these files */
 	printf("the audit log is written to %s%s\n", file,
 		   fnmatch("/var/log/" UNIT_DIR "/audit", file,
 				   FNM_EXTMATCH | FNM_PATHNAME) == 0 ?
 			   "" :
 			   "; it grows until you rotate it");
+	if (options->audit_reads == NULL)
+		printf(
+			"reads of keys are not audited; --audit-reads chooses prefixes\n");
 }
 
 /*
@@ -474,7 +482,8 @@ adapt_options(const char *origin, const char *text, PathUse use)
 			*p == '#' && !is_quoted && use == PATH_RULES ? strcspn(p, "\n") : 1;
 
 		if (*p == '/' && p - text >= 2 &&
-			(p[-1] == '=' || (p[-1] == '"' && p[-2] == '=')))
+			(p[-1] == '=' || (p[-1] == '"' && p[-2] == '=')) &&
+			!is_key_option(bytes_make(text, (size_t) (p - text))))
 		{
 			len = strcspn(p, is_quoted		   ? "\"" :
 							 use == PATH_RULES ? " \t\r\n#" :
@@ -490,6 +499,15 @@ adapt_options(const char *origin, const char *text, PathUse use)
 	}
 	buf_put_u8(&out, '\0');
 	return (const char *) out.data;
+}
+
+/* Does the text end where a value of audit_log's option "reads" begins? */
+static bool
+is_key_option(Bytes text)
+{
+	const char *before = mcx_strndup(policy.mcx, text.data, text.len);
+
+	return ends_with(before, " reads=") || ends_with(before, " reads=\"");
 }
 
 /*
