@@ -18,12 +18,14 @@
 #define HOUR_MS 3600000
 
 static uint64_t nreported;
+static uint64_t nreported_permitted;
 static uint64_t nreports;
 
 static void
 on_report(Bytes client, uint64_t count, uint64_t npermitted)
 {
-	assert_true(client.len > 0 && count > 0 && npermitted == 0);
+	assert_true(client.len > 0 && count > 0);
+	nreported_permitted += npermitted;
 	nreported += count;
 	nreports++;
 }
@@ -33,7 +35,7 @@ reset(void **state)
 {
 	auditlimit_end();
 	auditlimit_begin(on_report);
-	nreported = nreports = 0;
+	nreported = nreported_permitted = nreports = 0;
 	return 0;
 }
 
@@ -78,6 +80,7 @@ test_flood(void **state)
 	assert_in_range(nadmitted * EVENT_BYTES, limit - EVENT_BYTES,
 					limit + EVENT_BYTES);
 	assert_int_equal(nadmitted + nreported, HOUR_MS / 100);
+	assert_int_equal(nreported_permitted, 0);
 	assert_in_range(nreports, 300, HOUR_MS / AUDITLIMIT_REPORT_MS);
 }
 
@@ -101,12 +104,62 @@ test_many_clients(void **state)
 	assert_int_equal(nreported, n + 2);
 }
 
+/* Add events of a user to a volume until one is refused.  Returns their size.
+ */
+static int64_t
+fill(const char *user, int64_t *free_bytes, int64_t now_ms)
+{
+	const AuditClient client = {.user = bytes_from_cstr(user)};
+	const int64_t before = *free_bytes;
+
+	for (;; *free_bytes -= 3 * EVENT_BYTES)
+	{
+		auditlimit_set_space(*free_bytes);
+		if (!auditlimit_admit_permitted(&client, 3 * EVENT_BYTES, 3, now_ms))
+			return before - *free_bytes;
+	}
+}
+
+/* Each user takes half of what it finds, once a day and once in a shortage. */
+static void
+test_shares(void **state)
+{
+	const int64_t slack = AUDITLIMIT_BURST_BYTES + 6 * EVENT_BYTES;
+	int64_t free_bytes = 64 << 20;
+
+	assert_in_range(fill("a", &free_bytes, 1), 32 << 20, (32 << 20) + slack);
+	assert_in_range(fill("b", &free_bytes, 1), 15 << 20, 17 << 20);
+	(void) auditlimit_work(HOUR_MS);
+	assert_int_equal(nreported, 6);
+	assert_int_equal(nreported_permitted, 6);
+	assert_in_range(fill("a", &free_bytes, HOUR_MS), 1, slack);
+	assert_in_range(fill("a", &free_bytes, 25 * HOUR_MS), 7 << 20, 9 << 20);
+	auditlimit_set_space(-1);
+	assert_in_range(fill("a", &free_bytes, 25 * HOUR_MS), 3 << 20, 5 << 20);
+	assert_int_equal(auditlimit_work(50 * HOUR_MS), -1);
+}
+
+/* The last eighth of a volume is shared out, but at most 4 GiB. */
+static void
+test_nearly_full(void **state)
+{
+	const uint64_t gib = UINT64_C(1) << 30;
+
+	assert_false(auditlimit_is_nearly_full(gib, 8 * gib));
+	assert_true(auditlimit_is_nearly_full(gib - 1, 8 * gib));
+	assert_false(auditlimit_is_nearly_full(4 * gib, 800 * gib));
+	assert_true(auditlimit_is_nearly_full(4 * gib - 1, 800 * gib));
+	assert_false(auditlimit_is_nearly_full(0, 0));
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(test_flood, reset),
 		cmocka_unit_test_setup(test_many_clients, reset),
+		cmocka_unit_test_setup(test_shares, reset),
+		cmocka_unit_test(test_nearly_full),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
