@@ -335,6 +335,17 @@ groups:
           summary: "TLS handshakes keep failing on {{ $labels.instance }}."
           runbook: monitoring.md#clavigerhandshakesfail
 
+      # No "for", because a flood can use up a user's share within minutes.
+      - alert: ClavigerAuditNearlyFull
+        expr: |
+          claviger_audit_nearly_full == 1
+          or predict_linear(claviger_audit_free_bytes[30m], 4 * 3600) < 0
+            and claviger_audit_free_bytes offset 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is running out of space."
+          runbook: monitoring.md#clavigerauditnearlyfull
+
       - alert: ClavigerAuditLost
         expr: increase(claviger_audit_lost_total[15m]) > 0
         labels: {severity: critical}

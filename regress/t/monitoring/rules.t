@@ -188,6 +188,11 @@ CASES = [
     ),
     ('PermissionsDenied', 'claviger_permission_denied_total 0+100|0+10'),
     ('HandshakesFail', 'claviger_tls_handshakes_failed_total 0+10|0+1'),
+    ('AuditNearlyFull', 'claviger_audit_nearly_full 1|0'),
+    (
+        'AuditNearlyFull',
+        'claviger_audit_free_bytes 300000-1000|300000-10',
+    ),
     ('AuditLost', 'claviger_audit_lost_total 0x80 1|1'),
     ('TablesDamaged', 'claviger_table_read_failures_total 1|0'),
     ('MasterKeyMissing', 'claviger_master_key_available 0|0 0 1'),
