@@ -29,6 +29,7 @@ settings:
   quota_backend_bytes: 512MiB
   # Use "0" if a client compacts, as kube-apiserver does.
   auto_compaction_retention: 8h
+  # Reads of keys are not audited, unless you append prefixes such as reads=/pay/,/hr/.
   modules: auth_delay; audit_log stdout=on chain=on only=logins,denied,auth,writes,snapshots
 
 # HBA rules (doc/hba.md).  The chart's jobs log in as root and as backup with certificates.

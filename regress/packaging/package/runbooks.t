@@ -68,6 +68,18 @@ def check_cluster(name):
     )
 
 
+def test_who_read():
+    ask, who_could, older = blocks('Who read or changed a prefix')
+    must(f'{AS_BILLING} put /billing/rate 1.5')
+    check(
+        'clav_audit names the writer, and knows that reads are not audited',
+        ask.replace(' --from 2027-01-01', '').rstrip() + ' || :',
+        r'(?s)billing .*reads: unknown.*were not audited.*changes: \d+ user',
+    )
+    check('the runbook shows who could have read', who_could, 'billing')
+    check('the audit has the changes of permissions', older, 'Auth/UserAdd')
+
+
 def test_password():
     replace, investigate, as_administrator = blocks('A leaked password')
     must(
@@ -382,6 +394,7 @@ with hosts() as (admin, kv1, kv2, kv3, _):
     must(
         f'{INIT.rstrip()}{OPTIONS}{START}{SNAPSHOTS}{APPLICATIONS}mv /srv/claviger/recovery.key .; {AS_BILLING} put /billing/rate 1.5'
     )
+    test_who_read()
     test_password()
     test_token()
     test_certificate()
