@@ -103,7 +103,8 @@ module_process_receive(const ModuleProcess *process, ModuleReport *report)
 }
 
 void
-module_process_log(const char *module, const ModuleReport *report)
+module_process_log(const char *module, const ModuleReport *report,
+				   const char *address)
 {
 }
 

@@ -11,6 +11,7 @@
 /* lib and utils */
 #include "lib/buf.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/connuser.h"
@@ -46,7 +47,8 @@ connuser_find_os_user(const Conn *conn, HandshakeStart *start)
 						  found->pw_name) >= sizeof(start->os_user))
 	{
 		start->os_user[0] = '\0';
-		elog_warning(
+		limitlog_write(
+			NULL, "no system user", LOG_LEVEL_WARNING, NULL, NULL,
 			"could not identify the operating system user of a Unix socket connection");
 	}
 }
@@ -75,7 +77,12 @@ connuser_decide(int slot, const ClientNames *client, ConnectionAuth *auth)
 	 */
 	if (user.len > AUTH_MAX_NAME_BYTES)
 	{
-		elog_warning(
+		const HbaOrigin origin = connauth_origin(slot);
+		char peer[PEER_TEXT_BYTES];
+
+		limitlog_write(
+			hba_peer_text(&origin, peer), "long name", LOG_LEVEL_WARNING, NULL,
+			NULL,
 			"the connection has no user: the name in its certificate is %zu bytes long",
 			user.len);
 		user.len = 0;

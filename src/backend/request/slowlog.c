@@ -18,6 +18,7 @@
 #include "lib/jsontext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "request/activity.h"
@@ -55,9 +56,15 @@ slowlog_request(const Request *req, int code, int64_t end_us)
 		(req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
 		return;
 	if (warns)
+	{
 		quiet_until_us = end_us + WARNING_INTERVAL_US;
-	else if (req->rpc->id == RPC_NONE || activity_is_in_statement())
-		return; /* the server has made this request itself */
+		/* any client can open further connections, and fail a login on each */
+		warns = limitlog_admit(LOG_LEVEL_WARNING, NULL, "slow request");
+	}
+	/* log_min_duration omits the requests that the server makes itself */
+	if (!warns && (!reaches_minimum(took_us) || req->rpc->id == RPC_NONE ||
+				   activity_is_in_statement()))
+		return;
 	write_line(&(SlowLine) {
 		.level = warns ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
 		.took_us = took_us,

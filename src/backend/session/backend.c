@@ -405,10 +405,10 @@ handshake(void)
 				return false;
 			case CONN_FAILED:
 				counter_add(COUNTER_HANDSHAKES_FAILED, 1);
-				elog_info("rejected connection on client endpoint: TLS "
-						  "handshake with %s failed: %s",
-						  conn_peer_name(backend.conn),
-						  conn_error(backend.conn));
+				limitlog_write(
+					NULL, conn_error(backend.conn), LOG_LEVEL_INFO, NULL, NULL,
+					"rejected connection on client endpoint: TLS handshake with %s failed: %s",
+					conn_peer_name(backend.conn), conn_error(backend.conn));
 				conncert_report_refusal();
 				return false;
 		}
@@ -438,8 +438,9 @@ call_verifier(const BackendStart *start)
 
 	if (transcript.len > TRANSCRIPT_MAX_BYTES)
 	{
-		elog_info("TLS handshake with %s is too long: %zu bytes",
-				  conn_peer_name(backend.conn), transcript.len);
+		limitlog_write(NULL, "long handshake", LOG_LEVEL_INFO, NULL, NULL,
+					   "TLS handshake with %s is too long: %zu bytes",
+					   conn_peer_name(backend.conn), transcript.len);
 		goes_on = false;
 	}
 	else if (backend.has_record &&
@@ -478,7 +479,8 @@ await_verifier(void)
 		wait_for_events();
 	}
 	if (!backend.is_ending && !backend.is_readable)
-		elog_info(
+		limitlog_write(
+			NULL, "not verified", LOG_LEVEL_INFO, NULL, NULL,
 			"closing the connection of %s: the verifier has not accepted its TLS handshake",
 			conn_peer_name(backend.conn));
 	return false;
@@ -569,8 +571,9 @@ sniff_protocol(ListenerUse use)
 							  conn_alpn(backend.conn), use);
 			if (protocol == PROTOCOL_UNKNOWN && backend.input[0] == 0x16 &&
 				!conn_is_tls(backend.conn))
-				elog_info("%s tried TLS on a plain port",
-						  conn_peer_name(backend.conn));
+				limitlog_write(NULL, "plain port", LOG_LEVEL_INFO, NULL, NULL,
+							   "%s tried TLS on a plain port",
+							   conn_peer_name(backend.conn));
 			if (protocol != PROTOCOL_UNDECIDED)
 				return protocol;
 			continue;

@@ -65,6 +65,7 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/limitlog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -882,8 +883,9 @@ accept_user(PasswordWork *work, const ModuleUser *user)
 			mcx_printf(work->mcx, "line %d: user %s: %s", rule->line,
 					   quote_text(work->mcx, user->report.user), refusal);
 
-		elog_warning("a user from module %s was rejected: %s", rule->module,
-					 text);
+		limitlog_write(work->peer, text, LOG_LEVEL_WARNING, NULL, NULL,
+					   "a user from module %s was rejected: %s", rule->module,
+					   text);
 		note_reason(work, bytes_from_cstr(rule->module), bytes_from_cstr(text));
 	}
 	store_unpin();

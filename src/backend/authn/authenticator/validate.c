@@ -39,6 +39,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -623,7 +624,8 @@ call_next_policy(TokenWork *work)
 	if (identity->roles.len + identity->policy.len >
 		SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
-		elog_error(
+		limitlog_write(
+			NULL, "too many ranges", LOG_LEVEL_ERROR, NULL, NULL,
 			"the modules assign more than %d bytes of ranges and roles to a user",
 			SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 		work->module = BYTES_EMPTY;
@@ -697,8 +699,8 @@ are_all_kept(Bytes roles)
 		is_kept = moduleuser_keeps_role(v, name);
 	store_unpin();
 	if (!is_kept)
-		elog_write(
-			LOG_LEVEL_ERROR, NULL,
+		limitlog_write(
+			NULL, "missing role", LOG_LEVEL_ERROR, NULL,
 			"Create the role, or remove the module's rule that refers to it.",
 			"users with roles from a module are denied access: a module refers to the role \"%.*s\", which does not exist",
 			(int) name.len, name.data);
@@ -853,8 +855,16 @@ send_token_reply(TokenWork *work)
 	{
 		if (reply->error != ERR_NOT_CHECKED &&
 			reply->error != ERR_ISSUER_NEEDED && is_renewal(work))
-			elog_info("a token of user %.*s is no longer valid",
-					  (int) earlier.len, earlier.data);
+		{
+			char peer[PEER_TEXT_BYTES];
+			char user[AUTH_MAX_NAME_BYTES + 1];
+
+			snprintf(user, sizeof(user), "%.*s", (int) earlier.len,
+					 earlier.data);
+			limitlog_write(hba_peer_text(&work->origin, peer), user,
+						   LOG_LEVEL_INFO, NULL, NULL,
+						   "a token of user %s is no longer valid", user);
+		}
 		authreply_send(
 			to, &(AuthReply) {.error = reply->error, .text = reply->text});
 		return;

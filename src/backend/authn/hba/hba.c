@@ -27,6 +27,7 @@
 #include "lib/buf.h"
 #include "lib/regexp.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/hba/hba.h"
@@ -269,9 +270,11 @@ hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 		/* The rule may be meant for this user, so no later rule may decide. */
 		if (result == REGEXP_FAILED)
 		{
-			elog_warning(HBA_FILE " line %d: the regular expression reached "
-								  "a limit, so the user is refused",
-						 (*rule)->line);
+			limitlog_write(NULL, "regular expression", LOG_LEVEL_WARNING, NULL,
+						   NULL,
+						   HBA_FILE " line %d: the regular expression reached "
+									"a limit, so the user is refused",
+						   (*rule)->line);
 			return false;
 		}
 	}

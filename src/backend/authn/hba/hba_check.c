@@ -11,6 +11,7 @@
 #include "lib/quote.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -614,16 +615,19 @@ may_yield(const StoreVersion *v, const HbaRule *rule, Bytes name,
 {
 	const HbaNameOwner owner = hba_owner_in_force(v, rule, name);
 	MemContext *mcx;
+	const char *quoted;
 
 	if (owner == NAME_UNQUALIFIED || (owner == NAME_OF_RULE && qualifies))
 		return true;
 	if (auth_user(v, name) == NULL)
 		return false;
 	mcx = mcx_create(NULL, "message");
-	elog_warning(
+	quoted = quote_text(mcx, name);
+	limitlog_write(
+		NULL, quoted, LOG_LEVEL_WARNING, NULL, NULL,
 		HBA_FILE
 		" line %d does not accept the user %s: the name belongs to a map of another source",
-		rule->line, quote_text(mcx, name));
+		rule->line, quoted);
 	mcx_destroy(mcx);
 	return false;
 }

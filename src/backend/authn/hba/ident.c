@@ -22,6 +22,7 @@
 #include "lib/buf.h"
 #include "lib/regexp.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/hba/hba.h"
@@ -92,7 +93,8 @@ ident_match(const IdentLine *line, Bytes name, Buf *target)
 										REGEXP_NO_MATCH;
 
 	if (result == REGEXP_FAILED)
-		elog_warning(
+		limitlog_write(
+			NULL, line->map, LOG_LEVEL_WARNING, NULL, NULL,
 			IDENT_FILE
 			": a regular expression of map \"%s\" reached a limit, so the client is not mapped to a user",
 			line->map);

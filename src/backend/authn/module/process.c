@@ -23,12 +23,16 @@
 #include "lib/bytes.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "authn/module/manager.h"
 #include "claviger/module.h"
 #include "process.h"
+
+/* the part of a message that tells it apart from others */
+#define CAUSE_BYTES 256
 
 #define PROGRAM "clav_module"
 #define ITS_FD 3
@@ -235,7 +239,8 @@ module_process_receive(const ModuleProcess *process, ModuleReport *report)
 }
 
 void
-module_process_log(const char *module, const ModuleReport *report)
+module_process_log(const char *module, const ModuleReport *report,
+				   const char *address)
 {
 	static const LogLevel levels[] = {
 		[CLAV_DEBUG] = LOG_LEVEL_DEBUG,
@@ -246,8 +251,13 @@ module_process_log(const char *module, const ModuleReport *report)
 	LogLevel level = report->result < lengthof(levels) ?
 						 levels[report->result] :
 						 LOG_LEVEL_ERROR;
+	char cause[CAUSE_BYTES];
 
 	Assert(report->kind == MODULE_LOG || report->kind == MODULE_SANDBOX);
+	snprintf(cause, sizeof(cause), "%.*s", (int) report->text.len,
+			 report->text.data);
+	if (address != NULL && !limitlog_admit(level, address, cause))
+		return;
 	elog_write(level, NULL, NULL, "module %s: %s%.*s", module,
 			   report->kind == MODULE_SANDBOX ? "sandbox " : "",
 			   (int) report->text.len, report->text.data);

@@ -37,7 +37,11 @@ typedef enum ModuleReceipt
 extern ModuleReceipt module_process_receive(const ModuleProcess *process,
 											ModuleReport *report);
 
-/* Write the log line of a report with the name of its module. */
-extern void module_process_log(const char *module, const ModuleReport *report);
+/*
+ * Write the log line of a report with the name of its module.  If the module is
+ * serving a client, pass its address, and the line is rate-limited.
+ */
+extern void module_process_log(const char *module, const ModuleReport *report,
+							   const char *address);
 
 #endif /* AUTHN_MODULE_PROCESS_H */

@@ -164,7 +164,7 @@ accept_one(const Listener *listener)
 	{
 		if (errno == EAGAIN || errno == ECONNABORTED)
 			return;
-		peererror_report(PEERERROR_UNREACHABLE,
+		peererror_report(PEERERROR_UNREACHABLE, NULL,
 						 "could not accept a peer connection", strerror(errno));
 		(void) poll(NULL, 0, ACCEPT_PAUSE_MS);
 		return;

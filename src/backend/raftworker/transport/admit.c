@@ -168,7 +168,7 @@ admit_close(IncomingConn *incoming, const char *reason)
 	{
 		resolve_format(&incoming->address, host);
 		snprintf(what, sizeof(what), "refused a peer connection from %s", host);
-		peererror_report(PEERERROR_NOT_A_MEMBER, what, reason);
+		peererror_report(PEERERROR_NOT_A_MEMBER, host, what, reason);
 	}
 	peerconn_destroy(incoming->peerconn);
 	free(incoming);
@@ -331,7 +331,8 @@ send_reply(IncomingConn *incoming, WireHelloResult result)
 			snprintf(what, sizeof(what),
 					 "refused member %" PRIx64 " (%.255s) from %s", hello->from,
 					 hello->urls, host);
-		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &reply);
+		peererror_report_refusal(PEERERROR_HAS_REFUSED, host, what, hello,
+								 &reply);
 	}
 	wire_put_reply(&incoming->peerconn->out, &reply);
 	return peerconn_flush_until(incoming->peerconn, incoming->deadline_ms);

@@ -65,7 +65,7 @@ peer_start(bool has_peers, char *error, size_t error_size)
 	{
 		if (nlisteners == 0 && guc_listen_peer_urls[0] != '\0' &&
 			!start_listening(false, error, error_size))
-			peererror_report(PEERERROR_UNREACHABLE,
+			peererror_report(PEERERROR_UNREACHABLE, NULL,
 							 "this member cannot accept other members", error);
 		return true;
 	}

@@ -3,7 +3,8 @@
  *    Connections that fail: texts for the log, and counters.
  *
  * Members dial several times a second, and non-members as often as they like.
- * So the log gets each line once a minute, and few lines of each kind.
+ * So the log gets each line once a minute.  Other lines from the same address,
+ * and repetitions for which there is no room here, are left to limitlog.c.
  */
 #include "server.h"
 
@@ -13,6 +14,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "common/dataformat.h"
@@ -69,22 +71,23 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static LoggedLine logged[PEERERROR_KINDS][LINES_OF_A_KIND]; /* under lock */
 static _Atomic int64_t other_cluster_ms;
 
-static void write_line(PeerErrorKind kind, const char *what, const char *reason,
-					   const char *hint);
+static void write_line(PeerErrorKind kind, const char *host, const char *what,
+					   const char *reason, const char *hint);
 static bool is_news(PeerErrorKind kind, const char *text);
 
 void
-peererror_report(PeerErrorKind kind, const char *what, const char *reason)
+peererror_report(PeerErrorKind kind, const char *host, const char *what,
+				 const char *reason)
 {
 	if (kind != PEERERROR_UNREACHABLE)
 		raftstatus_get()->peers.failed_handshakes++;
-	write_line(kind, what, reason,
+	write_line(kind, host, what, reason,
 			   kind == PEERERROR_UNREACHABLE ? NULL : HANDSHAKE_HINT);
 }
 
 /* Count and log a hello that this member or the other one has refused. */
 void
-peererror_report_refusal(PeerErrorKind kind, const char *what,
+peererror_report_refusal(PeerErrorKind kind, const char *host, const char *what,
 						 const WireHello *hello, const WireReply *reply)
 {
 	PeerStatus *status = &raftstatus_get()->peers;
@@ -99,7 +102,7 @@ peererror_report_refusal(PeerErrorKind kind, const char *what,
 									   reply->cluster_id;
 	}
 	peererror_explain(hello, reply, reason, sizeof(reason));
-	write_line(kind, what, reason, refusals[reply->result].hint);
+	write_line(kind, host, what, reason, refusals[reply->result].hint);
 }
 
 void
@@ -110,7 +113,7 @@ peererror_report_unbound(uint64_t id, const char *reason)
 	snprintf(what, sizeof(what),
 			 "the certificate of member %" PRIx64 " is not bound to it", id);
 	write_line(
-		PEERERROR_UNBOUND, what, reason,
+		PEERERROR_UNBOUND, NULL, what, reason,
 		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
 }
 
@@ -161,26 +164,31 @@ peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 		snprintf(text, size, "%s", reason);
 }
 
+/* A repeated line is counted only if it is about an incoming connection. */
 static void
-write_line(PeerErrorKind kind, const char *what, const char *reason,
-		   const char *hint)
+write_line(PeerErrorKind kind, const char *host, const char *what,
+		   const char *reason, const char *hint)
 {
-	bool is_mismatch =
-		kind == PEERERROR_WAS_REFUSED || kind == PEERERROR_HAS_REFUSED;
+	const LogLevel level =
+		kind == PEERERROR_WAS_REFUSED || kind == PEERERROR_HAS_REFUSED ?
+			LOG_LEVEL_ERROR :
+			LOG_LEVEL_WARNING;
 	char text[LINE_BYTES];
 
 	snprintf(text, sizeof(text), "%s: %s", what, reason);
 	if (is_news(kind, text))
-		elog_write(is_mismatch ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL,
-				   hint, "%s", text);
+		limitlog_write(host, text, level, NULL, hint, "%s", text);
+	else if (host != NULL)
+		limitlog_suppress(level, host);
 }
 
-/* Remembers the line if it is to be logged. */
+/* Is the line new within QUIET_MS?  It is remembered if there is room. */
 static bool
 is_news(PeerErrorKind kind, const char *text)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	LoggedLine *slot = NULL;
+	bool is_known = false;
 
 	pthread_mutex_lock(&lock);
 	for (LoggedLine *line = logged[kind]; line < logged[kind] + LINES_OF_A_KIND;
@@ -188,17 +196,14 @@ is_news(PeerErrorKind kind, const char *text)
 	{
 		if (line->quiet_until_ms <= now_ms)
 			slot = line;
-		else if (strcmp(line->text, text) == 0)
-		{
-			slot = NULL;
-			break;
-		}
+		else
+			is_known |= strcmp(line->text, text) == 0;
 	}
-	if (slot != NULL)
+	if (!is_known && slot != NULL)
 	{
 		slot->quiet_until_ms = now_ms + QUIET_MS;
 		strcpy(slot->text, text);
 	}
 	pthread_mutex_unlock(&lock);
-	return slot != NULL;
+	return !is_known;
 }

@@ -11,8 +11,8 @@
 #include "wire.h"
 
 /*
- * Each kind has its own share of the log, so that errors of non-members cannot
- * hide those of members.
+ * The recent lines of each kind are remembered separately, so that errors of
+ * non-members cannot displace those of members.
  */
 typedef enum PeerErrorKind
 {
@@ -27,13 +27,14 @@ typedef enum PeerErrorKind
 
 /*
  * Count a failure, and log "WHAT: REASON" unless the log has had that lately.
- * Any thread of the raft worker.
+ * host is the address of an incoming connection, and otherwise NULL.  Any
+ * thread of the raft worker.
  */
-extern void peererror_report(PeerErrorKind kind, const char *what,
-							 const char *reason);
+extern void peererror_report(PeerErrorKind kind, const char *host,
+							 const char *what, const char *reason);
 /* The same for a hello that one of the two sides has refused. */
-extern void peererror_report_refusal(PeerErrorKind kind, const char *what,
-									 const WireHello *hello,
+extern void peererror_report_refusal(PeerErrorKind kind, const char *host,
+									 const char *what, const WireHello *hello,
 									 const WireReply *reply);
 /* Warn that a member's certificate does not set it apart from the others. */
 extern void peererror_report_unbound(uint64_t id, const char *reason);
