@@ -20,6 +20,7 @@
 #include "request/dispatch/dispatch.h"
 #include "sender.h"
 #include "state/alarm/alarm.h"
+#include "state/lease/leasebatch.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/workmem.h"
 #include "writebyte.h"
@@ -262,10 +263,48 @@ claim_memory(Bytes number)
 	buf_printf(&results, " %d", write_byte(&entry->grant));
 }
 
+/* Submit an operation on a lease without the backend's own checks. */
+static void
+submit_lease(const SessionToken *sender, LogOpKind kind, int64_t id)
+{
+	Buf text = {0};
+
+	put_authorized(&text, &sender->auth, SUBMIT_LOGOP);
+	logop_encode(&(LogOp) {.kind = kind,
+						   .identity = sender->identity,
+						   .lease = {.id = id, .ttl_sec = 900}},
+				 &text);
+	submit(SUBMIT_AUTHORIZED, buf_bytes(&text));
+	buf_free(&text);
+}
+
+/* Renew and revoke the leases 1 to 3, and grant lease 4 without a limit. */
+static void
+misuse_leases(Bytes record)
+{
+	SessionToken sender;
+
+	if (!decode_record(record, &sender))
+		return;
+	for (int64_t id = 1; id <= 3; id++)
+	{
+		Buf text = {0};
+
+		put_authorized(&text, &sender.auth, SUBMIT_LEASE_BATCH);
+		identity_encode(&sender.identity, &text);
+		leasebatch_encode(LEASEBATCH_RENEW, &(LeaseBatchItem) {.id = id}, 1,
+						  &text);
+		submit(SUBMIT_AUTHORIZED, buf_bytes(&text));
+		buf_free(&text);
+		submit_lease(&sender, LOGOP_LEASE_REVOKE, id);
+	}
+	submit_lease(&sender, LOGOP_LEASE_GRANT, 4);
+}
+
 static void (*const commands[UINT8_MAX + 1])(Bytes argument) = {
-	['A'] = administer,	  ['D'] = describe, ['F'] = misframe,
-	['M'] = claim_memory, ['R'] = renew,	['T'] = show_token,
-	['U'] = use,
+	['A'] = administer,	   ['D'] = describe,	 ['F'] = misframe,
+	['L'] = misuse_leases, ['M'] = claim_memory, ['R'] = renew,
+	['T'] = show_token,	   ['U'] = use,
 };
 
 /* Runs in place of dispatch_request(). */

@@ -290,6 +290,36 @@ def test_qualified_flag(member):
     backend.close()
 
 
+def test_leases(member):
+    """The raft worker checks a lease with many keys in another place."""
+    for lease, nkeys in (1, 1100), (2, 1), (3, 0):
+        member.grant_lease(ID=lease)
+        keys = [b'~%d/%d' % (lease, n) for n in range(nkeys)]
+        for at in range(0, nkeys, 100):
+            puts = [
+                claviger.op_put(k, lease=lease) for k in keys[at : at + 100]
+            ]
+            member.call('KV/Txn', success=puts)
+    backend = Backend(member)
+    results = backend.obey(
+        b'L', backend.working_record(member.login('alice', 'alice'))
+    )
+    TAP.equal(
+        results[:4],
+        ['ERR_PERMISSION_DENIED'] * 4,
+        "a backend can neither renew nor revoke a lease with other users' keys, however many",
+    )
+    TAP.equal(
+        (
+            results[4:],
+            member.ask('SELECT id, owner FROM leases WHERE id IN (3, 4)'),
+        ),
+        (['ERR_NONE'] * 3, [['4', None]]),
+        'as the manual says, a backend can renew and revoke a lease without keys, and grant one without an owner',
+    )
+    backend.close()
+
+
 def test_ledger(member):
     """The results are the account, whether it has a slot, the granted bytes,
     and whether the backend can change them."""
@@ -381,6 +411,7 @@ def main():
     test_withdrawal(member)
     test_modules(member)
     test_qualified_flag(member)
+    test_leases(member)
     test_ledger(member)
     test_permissive(member)
     member.kill9()
