@@ -11,7 +11,8 @@
  * Every user may grant leases, even without permission to write any key.  So
  * all leases together get only a part of the capacity (storage/ipc/capacity.h).
  * When it is used up, there are no new leases, but puts go on and no alarm is
- * raised.
+ * raised.  Leases do not count toward the quota, because no prefix pays for
+ * them: they would take room that the limits of the prefixes have promised.
  *
  * A user gets a lease only while more leases are free than that user holds.  So
  * the users who hold the most are refused first, and leave room for the others.
@@ -67,7 +68,7 @@ uint32_t
 quota_leases_per_user(const StoreVersion *v)
 {
 	uint64_t share = raftstatus_capacity_bytes() / CAPACITY_LEASES_PART /
-					 CAPACITY_USER_PART / LEASE_LIVE_BYTES;
+					 CAPACITY_USER_PART / LEASE_SHARE_BYTES;
 
 	if (guc_max_leases_per_user > 0)
 		share = (uint64_t) guc_max_leases_per_user;
@@ -82,6 +83,6 @@ free_leases(const StoreVersion *v)
 {
 	const uint64_t share = raftstatus_capacity_bytes() / CAPACITY_LEASES_PART;
 
-	return size_less(size_less(share, v->lease_owner_bytes) / LEASE_LIVE_BYTES,
+	return size_less(size_less(share, v->lease_owner_bytes) / LEASE_SHARE_BYTES,
 					 v->leases.nitems);
 }

@@ -100,7 +100,7 @@ test_grant_and_its_bounds(void **state)
 	assert_int_equal(lease_grant(draft, 1, 5), ERR_LEASE_EXIST);
 	assert_int_equal(lease_find(draft, 1)->granted_sec, 1);
 	assert_null(lease_find(draft, 2));
-	assert_int_equal(draft->live_bytes, 2 * LEASE_LIVE_BYTES);
+	assert_int_equal(draft->live_bytes, 0);
 	assert_true(lease_remaining_ms(lease_find(draft, INT64_MIN), 0) >
 				LEASE_MAX_TTL_SEC * 1000 - 1);
 }

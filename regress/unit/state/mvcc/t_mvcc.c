@@ -1015,7 +1015,7 @@ check_all_removed(void)
 		kept += want;
 	}
 	assert_int_equal(count_reachable(&bytes), kept);
-	assert_int_equal(store_draft()->live_bytes, bytes + 2 * LEASE_LIVE_BYTES);
+	assert_int_equal(store_draft()->live_bytes, bytes);
 	assert_null(cowtree_check(&store_draft()->keys));
 	assert_null(store_check());
 }
@@ -1541,7 +1541,7 @@ test_compact_waits_for_readers(void **state)
 	assert_true(mvcc_compact_step(store_draft(), 100, NULL));
 	/* b, and the deletion of a, which watches from 4 on are told of */
 	assert_int_equal(count_reachable(&bytes), 2);
-	assert_int_equal(store_draft()->live_bytes, bytes + 2 * LEASE_LIVE_BYTES);
+	assert_int_equal(store_draft()->live_bytes, bytes);
 	assert_null(mvcc_get(old, B("a"), 4));
 	assert_non_null(mvcc_get(old, B("b"), 5));
 	store_publish();

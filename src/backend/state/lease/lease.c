@@ -109,7 +109,6 @@ lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 	if (lease_exists(draft, id))
 		return ERR_LEASE_EXIST;
 	cowtree_put(&draft->leases, &entry_create(&record)->item);
-	draft->live_bytes += LEASE_LIVE_BYTES;
 	return ERR_NONE;
 }
 
@@ -204,7 +203,6 @@ lease_remove(StoreVersion *draft, int64_t id)
 	owner_release(draft, lease->owner);
 	store_retire_stamped(lease->clock, sizeof(*lease->clock));
 	store_retire(lease, sizeof(*lease), lease->changed);
-	draft->live_bytes -= LEASE_LIVE_BYTES;
 }
 
 bool
@@ -328,7 +326,6 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 		return "a lease is recorded twice";
 	cowtree_put(&draft->leases, &entry_create(&lease)->item);
 	lease_set_owner(draft, lease.id, lease.owner);
-	draft->live_bytes += LEASE_LIVE_BYTES;
 	return NULL;
 }
 

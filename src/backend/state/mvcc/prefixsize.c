@@ -79,7 +79,7 @@ prefixsize_claim(const StoreVersion *v, const LogOp *op, Bytes author)
 					   .name_bytes = author_name_quota_bytes(author)};
 
 	if (op->kind == LOGOP_LEASE_GRANT)
-		return LEASE_LIVE_BYTES;
+		return LEASE_SHARE_BYTES;
 	return op_cost(&costing, op);
 }
 

@@ -45,8 +45,8 @@
 /* etcd's bound; seconds */
 #define LEASE_MAX_TTL_SEC INT64_C(9000000000)
 
-/* what a lease counts for in StoreVersion.live_bytes */
-#define LEASE_LIVE_BYTES 256
+/* what a lease counts toward the share of all leases (request/quota.c) */
+#define LEASE_SHARE_BYTES 256
 
 /* the deadline of a lease whose expiry has been proposed */
 #define LEASE_OVER INT64_MIN

@@ -137,7 +137,7 @@ typedef struct StoreVersion
 
 	uint64_t applied_index;
 	uint64_t applied_term;
-	uint64_t live_bytes;	 /* reachable puts and leases, for the quota */
+	uint64_t live_bytes;	 /* reachable puts, for the quota */
 	uint64_t history_bytes;	 /* replaced puts, and tombstones */
 	uint64_t tombstones_due; /* bytes that a delete of all keys would add */
 	uint64_t longest_key;	 /* since the start of this member */
