@@ -37,6 +37,7 @@ unused = set(
 unused.remove('Offboard a person')
 # t/docs/people.t runs it
 unused.remove('Temporary and emergency access (break glass)')
+unused.remove('Leaked leases')  # t/docs/leaked_leases.t runs it
 unused -= {'A noisy client', 'A full prefix'}  # t/limits/traffic.t runs them
 
 

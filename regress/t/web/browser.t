@@ -647,7 +647,7 @@ def test_lists():
         'the filter matches every member of a denial, and text that the page has added',
     )
     browser.visit('leases')
-    browser.click('td a')
+    browser.click('td a[href*="id="]')
     TAP.ok(
         browser.find('td a', '/config/database/password'),
         'the page of a lease lists its keys',

@@ -269,7 +269,7 @@ company.admin.ask(
 )
 browser.visit('leases')
 look('leases')
-browser.click('td a')
+browser.click('td a[href*="id="]')
 browser.find('h2', 'Attached keys')
 look('lease')
 for name, address in [

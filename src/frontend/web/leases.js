@@ -1,26 +1,30 @@
 /*
  * leases.js
- *    The view Leases: a list, and a page with the keys of each lease.
+ *    The view Leases: the totals of each owner, a list, and a page with the keys of each lease.
  */
 import {user} from './api.js';
 import {el, link} from './dom.js';
 import {bytesOf} from './keyrange.js';
 import {
-	count, empty, facts, heading, keyName, listing, literal, muted, queryPanel, section, table, userLink,
+	count, empty, facts, heading, keyName, listing, literal, muted, queryPanel, section, table, userLink, userName,
 } from './widgets.js';
 
 const POLL_MS = 5000;
 const MAX_ROWS = 2000;
+const FIRST_OWNERS = 10;
 
 /* The list names no keys, because each poll would then be a read of keys in the audit. */
-const LEASES_SQL = `SELECT id, hex, owner, ttl, remaining, keys FROM leases ORDER BY keys DESC, id LIMIT ${MAX_ROWS}`;
+const leasesSql = where => `SELECT owner, count(*) AS leases, count(*) FILTER (WHERE keys = 0) AS without_keys,
+  sum(keys) AS keys, max(ttl) AS longest_ttl
+FROM leases${where} GROUP BY owner ORDER BY leases DESC, owner LIMIT ${MAX_ROWS};
+SELECT id, hex, owner, ttl, remaining, keys FROM leases${where} ORDER BY keys DESC, id LIMIT ${MAX_ROWS}`;
 const LEASE_SQL = `SELECT owner, ttl, remaining, keys FROM leases WHERE id = $1;
 SELECT key FROM lease_keys WHERE lease = $1 LIMIT ${MAX_ROWS}`;
 
 export function show(parameters, signal) {
 	const id = parameters.get('id');
 
-	return /^-?\d+$/.test(id) ? showLease(id, signal) : showList(signal);
+	return /^-?\d+$/.test(id) ? showLease(id, signal) : showList(parameters.get('owner'), signal);
 }
 
 /* id: in decimal, as the tables have it */
@@ -30,32 +34,59 @@ export function leaseLink(id) {
 
 /* as etcdctl writes it */
 function leaseText(id) {
-	return literal(BigInt.asUintN(64, BigInt(id)).toString(16).padStart(16, '0'));
+	const digits = BigInt(id).toString(16);
+
+	return literal(digits[0] === '-' ? '-' + digits.slice(1).padStart(15, '0') : digits.padStart(16, '0'));
 }
 
-function showList(signal) {
+/* The server adds up the totals, so they include the leases that are not listed.  name: of one owner, or null. */
+function showList(name, signal) {
 	const list = listing();
+	const ownersView = {length: FIRST_OWNERS};
 
-	function render(rows) {
+	function showOwners(owners) {
+		return section('Leases per owner', [
+			table([
+				['Owner', owner],
+				['Leases', row => row.owner === null || name !== null ? count(row.leases) :
+					link('leases', {owner: row.owner}, count(row.leases)), 'number'],
+				['Without keys', row => count(row.without_keys), 'number'],
+				['Attached keys', row => count(row.keys), 'number'],
+				['Longest time to live', row => duration(row.longest_ttl), 'number'],
+			], owners, null, ownersView),
+			owners.length === MAX_ROWS && el('p.small', `The ${count(MAX_ROWS)} owners with the most leases are listed.`),
+		]);
+	}
+
+	function render(owners, rows) {
 		const isFollower = rows[0]?.remaining === null;
 
 		return [
-			list.show([
-				['Lease', row => leaseLink(row.id), '', row => row.hex],
-				['Owner', owner, '', row => row.owner],
-				['Keys', row => count(row.keys), 'number', row => row.keys],
-				['Time to live', row => duration(row.ttl), 'number', row => row.ttl],
-				!isFollower && ['Expires in', row => duration(row.remaining), 'number', row => Number(row.remaining)],
-			], rows, empty('No leases')),
-			isFollower && el('p.small', 'Only the leader knows when a lease expires, and this member is a follower.'),
-			rows.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. Query the leases table to see all of them.`),
+			owners.length > 0 && showOwners(owners),
+			section('Leases', [
+				list.show([
+					['Lease', row => leaseLink(row.id), '', row => row.hex],
+					['Owner', owner, '', row => row.owner],
+					['Keys', row => count(row.keys), 'number', row => row.keys],
+					['Time to live', row => duration(row.ttl), 'number', row => row.ttl],
+					!isFollower && ['Expires in', row => duration(row.remaining), 'number', row => Number(row.remaining)],
+				], rows, empty('No leases')),
+				isFollower && el('p.small', 'Only the leader knows when a lease expires, and this member is a follower.'),
+				rows.length === MAX_ROWS &&
+					el('p.small', `Only ${count(MAX_ROWS)} are listed. Query the leases table to see all of them.`),
+			]),
 		];
 	}
 
 	return [
-		heading('Leases', user.isAdmin ? 'When a lease expires, its keys are deleted.' :
+		heading(name === null ? 'Leases' : ['Leases of ', userName(name)],
+			user.isAdmin ? 'When a lease expires, its keys are deleted.' :
 			'Your own leases, or all leases if you have the role clav_status.', el('span.live', 'Live'), list.filter),
-		el('section.card', queryPanel({sql: LEASES_SQL, render, signal, everyMs: POLL_MS})),
+		queryPanel({
+			sql: leasesSql(name === null ? '' : ' WHERE owner = $1'),
+			parameters: name === null ? [] : [name],
+			render, signal, everyMs: POLL_MS,
+		}),
 	];
 }
 

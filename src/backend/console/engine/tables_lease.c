@@ -102,8 +102,11 @@ leases_next(RowScan *scan, void *out)
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
 	row->id = row_number(lease->id);
+	/* a client can choose a negative ID, for which etcdctl needs the sign */
 	row->hex = row_text(bytes_from_cstr(mcx_printf(
-		rowsource_row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
+		rowsource_row_memory(scan),
+		lease->id < 0 ? "-%015" PRIx64 : "%016" PRIx64,
+		lease->id < 0 ? -(uint64_t) lease->id : (uint64_t) lease->id)));
 	row->ttl = row_number(lease->granted_sec);
 	if (is_leader())
 		row->remaining = row_real(
