@@ -73,6 +73,7 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 							procstat_reap, procstat_seal},
 	[SUBSYSTEM_CALL_HISTORY] = {double_size, double_init_7, NULL, NULL},
 	[SUBSYSTEM_TRAFFIC] = {double_size, double_init_12, NULL, NULL},
+	[SUBSYSTEM_TOKEN_BUCKETS] = {double_size, double_init_13, NULL, NULL},
 	[SUBSYSTEM_VALIDITY] = {double_size, double_init_1, double_reap, NULL},
 	[SUBSYSTEM_AUDIT_FILTER] = {double_size, double_init_13, NULL, NULL},
 	[SUBSYSTEM_PUBLISHED] = {published_shmem_size, published_shmem_init, NULL,

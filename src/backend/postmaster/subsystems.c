@@ -25,6 +25,7 @@
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/tokenbucket.h"
 #include "storage/ipc/traffic.h"
 #include "storage/ipc/workmem.h"
 
