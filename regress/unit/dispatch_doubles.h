@@ -1047,6 +1047,12 @@ auth_role(const StoreVersion *v, Bytes name)
 			   NULL;
 }
 
+uint64_t
+identity_rate_limit(const StoreVersion *v, const Identity *identity)
+{
+	return 0;
+}
+
 Bytes
 user_encrypted_phc(const UserEntry *user)
 {

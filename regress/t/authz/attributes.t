@@ -13,12 +13,17 @@ import re
 
 import claviger
 from claviger import ROOT_PASSWORD, Cluster, audit_events, tool
-from claviger.auth.access import outcome
+from claviger.auth.access import Refusal, outcome
+from claviger.client import rawgrpc
 
 TAP = claviger.Tap()
 # For each attribute: a value (True for a flag), and a request of the user ann,
 # who has the role app, whose outcome it changes.
-EFFECTS = {'no_login': (True, lambda member: member.login('ann', 'ann'))}
+EFFECTS = {
+    'no_login': (True, lambda member: member.login('ann', 'ann')),
+    'rate_limit': (1, lambda member: call_in_burst(member)),
+    'rate_limit_per_user': (1, lambda member: call_in_burst(member)),
+}
 DESCRIBED_IN = (
     'doc/statements.md',
     'src/frontend/clavsql/statementlist.h',
@@ -51,6 +56,21 @@ def settable_attributes():
         for _, _, _, owner, field, _, sets, resets in lines
         if sets != 'NULL'
     ]
+
+
+def call_in_burst(member):
+    """Fails if more of ann's calls have to wait than a connection can hold."""
+    token = member.login('ann', 'ann')
+    connection = rawgrpc.Connection(member.port)
+    with connection.batch():
+        calls = [
+            rawgrpc.Call(connection, 'Cluster/MemberList', token)
+            for _ in range(500)
+        ]
+    error = rawgrpc.error_of_call(calls[-1])
+    connection.close()
+    if error:
+        raise Refusal(error)
 
 
 def new_member(*args):

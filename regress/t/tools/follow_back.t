@@ -280,7 +280,7 @@ def test_losses():
         """CREATE ROLE app; ALTER PREFIX 'a/' LIMIT '1MB'; CREATE USER off PASSWORD 'pw'; ALTER USER off NOLOGIN;
         CREATE USER rotating PASSWORD 'pw' IN ROLE clav_status; ALTER USER rotating PASSWORD 'new' RETAIN CURRENT PASSWORD;
         GRANT app TO rotating UNTIL '1 day'; CREATE USER long PASSWORD '%s';
-        CREATE USER "sso:bob" IN ROLE app;
+        CREATE USER "sso:bob" IN ROLE app; ALTER ROLE app RATE LIMIT 100; ALTER USER rotating RATE LIMIT 100;
         REVOKE CERTIFICATE SERIAL '0x4F02' ISSUER 'CN=Our CA' FORCE; AUTH ENABLE PERMISSIVE"""
         % ('x' * 80),
     )
@@ -288,6 +288,7 @@ def test_losses():
         'REVOCATIONS': 'revoked certificate "4F02" of "CN=Our CA" is valid again',
         'PERMISSIVE': 'permissive mode becomes',
         'LIMITS': '"a/" loses its storage limit',
+        'RATE_LIMITS': 'role "app" loses its rate limit',
         'QUALIFIED': 'common name "sso:bob" gets',
         'NOLOGIN': '"off" has NOLOGIN',
         'HASHES': '"long" needs a new password',

@@ -468,7 +468,10 @@ set_attribute(const Change *change, const LogOp *op)
 	return error;
 }
 
-/* Store an attribute of a user, without any effect on the credentials. */
+/*
+ * Store an attribute of a user, without any effect on the credentials.  Only
+ * the proposer knows whether a missing user can be created safely.
+ */
 static ErrCode
 set_user_attribute(const Change *change, const LogOp *op)
 {
@@ -477,6 +480,10 @@ set_user_attribute(const Change *change, const LogOp *op)
 	uint8_t phc[AUTH_MAX_PHC_BYTES];
 	UserParts parts;
 
+	if (old == NULL && op->user.is_forced &&
+		user_add(change, &(LogOp) {.user = {op->user.name,
+											.no_password = true}}) == ERR_NONE)
+		old = auth_user(change->draft, op->user.name);
 	if (old == NULL)
 		return ERR_USER_NOT_FOUND;
 	if (user_is_placeholder(change->draft, old))

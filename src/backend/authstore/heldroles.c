@@ -70,6 +70,29 @@ auth_is_limited(const StoreVersion *v, const Identity *identity)
 	return !is_admin;
 }
 
+/* Reads only the name and the source's roles of the identity. */
+uint64_t
+identity_rate_limit(const StoreVersion *v, const Identity *identity)
+{
+	const UserEntry *user = auth_user(v, identity->user);
+	uint64_t lowest = user != NULL ? user->attrs.rate_limit : 0;
+	Buf names = {0};
+	RoleNameCursor roles = held_roles(user, identity->roles, false, &names);
+	Bytes name;
+
+	while (role_names_next(&roles, &name))
+	{
+		const RoleEntry *role = auth_role(v, name);
+		const uint64_t limit =
+			role != NULL ? role->attrs.rate_limit_per_user : 0;
+
+		if (limit != 0 && (lowest == 0 || limit < lowest))
+			lowest = limit;
+	}
+	buf_free(&names);
+	return lowest;
+}
+
 /* LOGIN removes such an entry. */
 bool
 user_is_only_disabled(const UserEntry *user)

@@ -187,6 +187,9 @@ losses_of_attribute(AuthAttr attr)
 			return LOSS(NOLOGIN);
 		case AUTHATTR_OLD_CRED_REV:
 			return LOSS(OLD_PASSWORDS);
+		case AUTHATTR_RATE_LIMIT:
+		case AUTHATTR_ROLE_RATE_LIMIT:
+			return LOSS(RATE_LIMITS);
 		/* etcd has it too */
 		case AUTHATTR_NO_PASSWORD:
 			break;
@@ -221,6 +224,21 @@ list_limits(const Listing *l)
 {
 	COWTREE_FOREACH (item, &l->v->prefix_limits)
 		say(l, "prefix %s loses its storage limit", name_of(l, item));
+}
+
+static void
+list_rate_limits(const Listing *l)
+{
+	FOREACH_USER (user, l)
+	{
+		if (is_exported(user) && user->attrs.rate_limit != 0)
+			say(l, "user %s loses its rate limit", name_of(l, &user->item));
+	}
+	COWTREE_FOREACH (item, &l->v->roles)
+	{
+		if (container_of(item, RoleEntry, item)->attrs.rate_limit_per_user != 0)
+			say(l, "role %s loses its rate limit", name_of(l, item));
+	}
 }
 
 /* A snapshot has no maps, so each name that one may qualify is listed. */

@@ -64,6 +64,11 @@ static const char *describe_skipped(const PermModel *model,
 static const char *describe_source(const PermModel *model,
 								   const PermPart *part);
 static bool alter_user(Planner *p);
+static bool check_rate_limit(Planner *p, LogOp *op);
+static bool check_limited_role(Planner *p, const StoreVersion *v, Bytes name);
+static bool check_limited_user(Planner *p, const StoreVersion *v, LogOp *op);
+static const char *advise_on_limit(Planner *p, const StoreVersion *v,
+								   Bytes name);
 static bool check_user_to_disable(Planner *p, Bytes name);
 static void note_lockout(Planner *p, Bytes name);
 static bool change_password(Planner *p);
@@ -351,6 +356,8 @@ alter_user(Planner *p)
 		return false;
 	if (logop_changes_login(&op) && s->attribute.value == 0 && p->is_admin)
 		note_lockout(p, op.user.name);
+	if (p->is_admin && !check_rate_limit(p, &op))
+		return false;
 	if (s->user_clause == USER_CLAUSE_NONE)
 		return change_password(p);
 	if (!permsql_read_until(s, p->mcx, &op.user.until_s, p->error))
@@ -360,6 +367,95 @@ alter_user(Planner *p)
 		op.kind = LOGOP_USER_CHANGE_PASSWORD;
 	add_logop(p, &op);
 	return true;
+}
+
+/* Check the name if the clause is RATE LIMIT.  Returns false with an error. */
+static bool
+check_rate_limit(Planner *p, LogOp *op)
+{
+	const AuthAttr attr = op->user.attribute.attr;
+	const StoreVersion *v;
+	bool is_valid;
+
+	if (attr != AUTHATTR_RATE_LIMIT && attr != AUTHATTR_ROLE_RATE_LIMIT)
+		return true;
+	v = store_pin();
+	if (!store_authenticates(v) && op->user.attribute.value != 0)
+		p->plan->notice = "rate limits are not enforced until AUTH ENABLE";
+	/* in an older format, the request fails with a more useful error */
+	is_valid =
+		logop_format(op) > v->format ||
+		(attr == AUTHATTR_RATE_LIMIT ? check_limited_user(p, v, op) :
+									   check_limited_role(p, v, op->user.name));
+	store_unpin();
+	return is_valid;
+}
+
+/* RATE LIMIT needs a stored role.  Returns false with an error. */
+static bool
+check_limited_role(Planner *p, const StoreVersion *v, Bytes name)
+{
+	const char *hint = "";
+
+	if (auth_role(v, name) != NULL)
+		return true;
+	if (auth_role_is_predefined(name))
+		hint =
+			"To limit the users of a predefined role, first add it with CREATE ROLE.";
+	else if (usage_knows_user(v, name))
+		hint = "A user has this name.  Use ALTER USER to limit that user.";
+	return fail_with_hint(p, "42704",
+						  mcx_printf(p->mcx, "role \"%s\" does not exist",
+									 reportrows_name(p->mcx, name)),
+						  hint);
+}
+
+/*
+ * RATE LIMIT needs a stored user.  Like GRANT, it creates a user with a
+ * qualified name who has been seen.  Storing any other user of a module would
+ * lock that user out, and so would adding a limit to the entry that NOLOGIN has
+ * created, because LOGIN would then keep it.  Returns false with an error.
+ */
+static bool
+check_limited_user(Planner *p, const StoreVersion *v, LogOp *op)
+{
+	const Bytes name = op->user.name;
+	const UserEntry *user = auth_user(v, name);
+	const bool is_set = op->user.attribute.value != 0;
+	const bool is_known = usage_knows_user(v, name);
+
+	if (is_set && is_known && hba_is_qualified_name(v, name))
+	{
+		op->user.is_forced = user == NULL;
+		return true;
+	}
+	if (user != NULL && !(is_set && user->attrs.is_external))
+		return true;
+	return fail_with_hint(
+		p, "42704",
+		mcx_printf(p->mcx, "user \"%s\" %s", reportrows_name(p->mcx, name),
+				   is_known ? "is not a stored user" : "does not exist"),
+		advise_on_limit(p, v, name));
+}
+
+/* A hint on limiting a name that is not a stored user; it may be empty. */
+static const char *
+advise_on_limit(Planner *p, const StoreVersion *v, Bytes name)
+{
+	const char *label = permsql_describe_label(v, name, p->mcx);
+
+	if (auth_user(v, name) != NULL ||
+		permsql_describe_lockout(v, name, p->mcx) != NULL)
+		return "Storing this user would lock it out, because no map qualifies its name.  Use ALTER ROLE to limit one of its roles, which the table users shows.";
+	if (auth_role(v, name) != NULL)
+		return "A role has this name.  Use ALTER ROLE to limit each of its users.";
+	if (label != NULL)
+		return mcx_printf(p->mcx, "Note that %s.", label);
+	if (p->statement->attribute.value == 0)
+		return "Only stored users and roles have limits.  See the tables users and roles.";
+	return hba_is_qualified_name(v, name) || usage_knows_user(v, name) ?
+			   "Check the spelling, and run CREATE USER first." :
+			   "";
 }
 
 /*

@@ -41,6 +41,7 @@
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
+#include "request/ratelimit.h"
 #include "request/withdrawal.h"
 #include "servicecall.h"
 #include "storage/ipc/control.h"
@@ -125,6 +126,7 @@ auditsend_throttle(Request *req, ReqEventFn resume)
 void
 auditsend_add(Request *req, Bytes text)
 {
+	ratelimit_charge(req, text.len);
 	if (!enqueue(req, req->auth.token, text))
 		note_failure(req);
 }

@@ -29,6 +29,7 @@
 #include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
+#include "request/ratelimit.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
 #include "request/status.h"
@@ -122,6 +123,7 @@ request_destroy(Request *req)
 	SessionToken *token = req->auth.token;
 
 	pending_give_up(req);
+	ratelimit_forget(req);
 	timer_forget(req);
 	precheck_forget(req);
 	request_stream_unguard(req);
@@ -136,6 +138,7 @@ request_destroy(Request *req)
 void
 request_cancel(Request *req)
 {
+	ratelimit_forget(req);
 	if (req->started_ms != 0 && req->state != REQ_FINISHED)
 		settle_report_end(req, GRPC_CANCELED, clock_monotonic_us());
 	req->protocol.state = NULL;

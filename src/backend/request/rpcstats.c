@@ -26,6 +26,7 @@
 
 /* this layer and below */
 #include "authn/sessiontoken.h"
+#include "request/ratelimit.h"
 #include "request/rpcstats.h"
 #include "request/status.h"
 
@@ -126,6 +127,7 @@ rpcstats_sent(Request *req, size_t bytes)
 	counter_add(COUNTER_CLIENT_SENT_BYTES, bytes);
 	rpcstats_identified(req);
 	charge(req, TRAFFIC_SENT_BYTES, bytes);
+	ratelimit_charge(req, bytes);
 }
 
 void

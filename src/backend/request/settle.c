@@ -23,6 +23,7 @@
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
+#include "request/ratelimit.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
 #include "request/slowlog.h"
@@ -68,6 +69,7 @@ request_settle(Request *req, ReqResult result)
 		elog_error("%s failed without an error", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 	}
+	ratelimit_forget(req);
 	audit_before_response(req);
 	if (request_awaits_audit(req) && req->pending.nproposals == 0 &&
 		req->response.error != ERR_TIMEOUT &&

@@ -29,8 +29,6 @@ static TAILQ_HEAD(, Request) timers = TAILQ_HEAD_INITIALIZER(timers);
 static uint32_t ntimers;
 static uint64_t iteration;
 
-static void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
-
 void
 timer_init(void)
 {
@@ -107,7 +105,7 @@ timer_find_due(int64_t now_ms)
 }
 
 /* Replaces an earlier timer of the request. */
-static void
+void
 timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 {
 	ReqTimer *timer = &req->timer;

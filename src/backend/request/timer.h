@@ -14,6 +14,8 @@
 
 extern void timer_init(void);
 
+/* Unlike request_wait_until(), for a request in any state, which it keeps. */
+extern void timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer);
 extern bool timer_has(const Request *req);
 
 /* Has no effect if the request has no timer. */

@@ -64,6 +64,7 @@
 #include "request/activity.h"
 #include "request/clientcert.h"
 #include "request/lifecycle.h"
+#include "request/ratelimit.h"
 #include "request/recvlimit.h"
 #include "request/withdrawal.h"
 #include "session/backend.h"
@@ -976,7 +977,8 @@ on_timers(void)
 static void
 check_first_request(int64_t now)
 {
-	if (session_has_succeeded(backend.session) || requests_any_permitted())
+	if (session_has_succeeded(backend.session) || requests_any_permitted() ||
+		ratelimit_has_delayed())
 		backend.first_request_ms = -1;
 	else if (now >= first_request_due_ms())
 	{

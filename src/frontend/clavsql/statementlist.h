@@ -41,8 +41,9 @@ STATEMENT("CREATE USER",
 STATEMENT("ALTER USER",
 		  "ALTER USER name PASSWORD 'x' [RETAIN CURRENT PASSWORD [UNTIL 'time']]\n"
 		  "ALTER USER name [PASSWORD 'x'] DISCARD OLD PASSWORD\n"
-		  "ALTER USER name LOGIN | NOLOGIN [FORCE]",
-		  "Change a password or disable a user.  \\password sets a password without displaying it.",
+		  "ALTER USER name LOGIN | NOLOGIN [FORCE]\n"
+		  "ALTER USER name RATE LIMIT {calls | NONE}",
+		  "Change a password, disable a user, or limit its calls per second.  \\password sets a password without displaying it.",
 		  "ALTER USER alice PASSWORD 'battery staple';")
 STATEMENT("DROP USER",
 		  "DROP USER [IF EXISTS] name, ...",
@@ -52,6 +53,10 @@ STATEMENT("CREATE ROLE",
 		  "CREATE ROLE [IF NOT EXISTS] name, ...",
 		  "Create roles.  A role holds permissions on keys and is granted to users.",
 		  "CREATE ROLE app;")
+STATEMENT("ALTER ROLE",
+		  "ALTER ROLE name RATE LIMIT {calls | NONE}",
+		  "Limit the calls per second of each user who has the role.",
+		  "ALTER ROLE app RATE LIMIT 100;")
 STATEMENT("ALTER PREFIX",
 		  "ALTER PREFIX 'prefix' LIMIT {bytes | 'size' | NONE}",
 		  "Limit the number of bytes that users can store under a prefix, including its history.",

@@ -70,6 +70,10 @@ typedef struct SessionToken
 	LIST_HEAD(, Request) requests; /* belongs to request/identify.c */
 	Buf attribution;			   /* for its login event; see AuthReply */
 	bool is_audited; /* its login event was kept; set by request/audit.c */
+
+	/* identity_rate_limit() at an auth revision; for request/ratelimit.c */
+	uint64_t rate_limit;
+	uint64_t rate_limit_revision;
 } SessionToken;
 
 /* The part that decides: the token if there is one, else the name. */

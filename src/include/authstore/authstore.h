@@ -246,6 +246,9 @@ extern void identity_put_roles(const StoreVersion *v, const Identity *identity,
  * Identity. */
 extern RoleNameCursor held_roles(const UserEntry *user, Bytes given,
 								 bool uses_clock, Buf *names);
+/* The lowest RATE LIMIT of a client's user and roles; 0: none has one. */
+extern uint64_t identity_rate_limit(const StoreVersion *v,
+									const Identity *identity);
 
 /* May a module give roles to a client of this user's name?  user may be NULL.
  */

@@ -13,6 +13,7 @@
 ETCDLOSS(ETCDLOSS_REVOCATIONS, true, list_revocations, "A revoked certificate")
 ETCDLOSS(ETCDLOSS_PERMISSIVE, true, list_permissive, "Permissive mode")
 ETCDLOSS(ETCDLOSS_LIMITS, true, list_limits, "Storage limits")
+ETCDLOSS(ETCDLOSS_RATE_LIMITS, true, list_rate_limits, "Rate limits")
 ETCDLOSS(ETCDLOSS_QUALIFIED, true, list_qualified, "A qualified name")
 ETCDLOSS(ETCDLOSS_NAMES, false, list_names, "A user or role whose name is not valid UTF-8")
 ETCDLOSS(ETCDLOSS_NOLOGIN, false, list_nologin, "A user disabled with `NOLOGIN`")

@@ -27,3 +27,7 @@ AUTHATTR(AUTHATTR_NO_LOGIN, 1, 8, ATTR_OF_USER, no_login, 1, "nologin", "login")
 AUTHATTR(AUTHATTR_IS_EXTERNAL, 2, 8, ATTR_OF_USER, is_external, 1, NULL, NULL)
 /* the credential revision of the retained password */
 AUTHATTR(AUTHATTR_OLD_CRED_REV, 3, 8, ATTR_OF_USER, old_cred_rev, UINT64_MAX, NULL, NULL)
+/* calls per second on each member (request/ratelimit.c) */
+AUTHATTR(AUTHATTR_RATE_LIMIT, 4, 9, ATTR_OF_USER, rate_limit, 1000000, "rate limit", "rate limit none")
+/* the same, separately for each user who has the role */
+AUTHATTR(AUTHATTR_ROLE_RATE_LIMIT, 5, 9, ATTR_OF_ROLE, rate_limit_per_user, 1000000, "rate limit", "rate limit none")

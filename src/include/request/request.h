@@ -343,6 +343,22 @@ typedef struct ReqTimer
 	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 
+/* Owner: request/ratelimit.c.  All zeros unless the user has a rate limit. */
+typedef struct ReqRateLimit
+{
+	uint64_t user_hash;
+	bool is_admitted; /* it needs no further token */
+	uint64_t rate;	  /* the limit at its admission; 0: none */
+	size_t bytes;	  /* charged since then */
+
+	/* while it waits */
+	struct RateLimitQueue *queue; /* NULL: it does not */
+	TAILQ_ENTRY(Request) link;
+	uint64_t weight;	/* 1, plus the tokens that its message will cost */
+	int64_t give_up_ms; /* CLOCK_MONOTONIC */
+	ReqEventFn restart;
+} ReqRateLimit;
+
 /* Owner: request/rpcstats.c. */
 typedef struct ReqStats
 {
@@ -378,7 +394,8 @@ struct Request
 	const RpcInfo *rpc;
 	void *message; /* of type rpc->request; dispatch decodes it */
 	ReqState state;
-	int64_t started_ms; /* CLOCK_MONOTONIC */
+	int64_t
+		started_ms; /* CLOCK_MONOTONIC; ratelimit.c resets it after a wait */
 	int64_t started_us; /* the same time, for metrics and the log */
 
 	ReqProtocol protocol;
@@ -392,6 +409,7 @@ struct Request
 	ReqHold hold;
 	ReqPending pending;
 	ReqTimer timer;
+	ReqRateLimit rate_limit;
 	ReqStats stats;
 	ReqResponse response;
 };

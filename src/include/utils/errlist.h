@@ -67,6 +67,7 @@ ERR(ERR_NO_SPACE_TO_DEFRAGMENT, 8, 429, "53100", EFFECT_NONE, LIMIT_NONE, "clavi
 ERR(ERR_TOO_MANY_REQUESTS, 8, 429, "53400", EFFECT_NONE, LIMIT_HELD_BYTES, "etcdserver: too many requests")
 ERR(ERR_LOGIN_QUEUE_FULL, 8, 429, "53400", EFFECT_NONE, LIMIT_LOGIN_PROPOSALS, "etcdserver: too many requests")
 ERR(ERR_USAGE_QUEUE_FULL, 8, 429, "53400", EFFECT_NONE, LIMIT_NONE, "etcdserver: too many requests")
+ERR(ERR_RATE_LIMIT, 8, 429, "53400", EFFECT_NONE, LIMIT_RATE, "etcdserver: too many requests")
 ERR(ERR_WATCHES_TOO_LARGE, 8, 429, "53400", EFFECT_NONE, LIMIT_WATCH_BYTES, "claviger: the watches of this connection use too much memory")
 ERR(ERR_BYTE_LIMIT, 8, 429, "53400", EFFECT_NONE, LIMIT_PREFIX_BYTES, "claviger: the storage limit of this prefix is reached; old revisions and deleted keys count until they are compacted, so an administrator must compact the history or raise the limit with ALTER PREFIX")
 ERR(ERR_LEASE_LIMIT, 8, 429, "53400", EFFECT_NONE, LIMIT_USER_LEASES, "claviger: the user has too many leases")

@@ -130,7 +130,10 @@ static int compare_hashes(const void *a, const void *b);
 		   "Roles that a module gave when it last authenticated the user.") \
 	COLUMN( \
 		last_seen, PG_TIMESTAMPTZ, NULLABLE, \
-		"When a module last authenticated the user; can be up to an hour too early.")
+		"When a module last authenticated the user; can be up to an hour too early.") \
+	COLUMN( \
+		rate_limit, PG_INT8, NULLABLE, \
+		"The user's own limit, in calls per second on each member; NULL: none.  A role may have a lower one.")
 ROW_DEFINE(UsersRow, users_columns, USERS_COLUMNS);
 
 /* A list of roles as an array, for this row. */
@@ -214,6 +217,8 @@ users_next(RowScan *scan, void *out)
 	row->is_stored = row_number(s->stored != NULL);
 	row->is_qualified = row_number(hba_is_qualified_name(v, s->user));
 	put_credentials(s->stored != NULL ? s->stored : &not_stored, row);
+	if (s->stored != NULL && s->stored->attrs.rate_limit != 0)
+		row->rate_limit = row_number((int64_t) s->stored->attrs.rate_limit);
 	put_usage(scan->view, s->usage, row);
 	return ROW_FOUND;
 }
@@ -237,7 +242,10 @@ const RowSource table_users = {
 	COLUMN(name, PG_TEXT, NOT_NULL, "The role's name.") \
 	COLUMN( \
 		permissions, PG_INT8, NOT_NULL, \
-		"Number of permissions that the role has (see the permissions table).")
+		"Number of permissions that the role has (see the permissions table).") \
+	COLUMN( \
+		rate_limit, PG_INT8, NULLABLE, \
+		"Calls per second that each of the role's users may make on each member; NULL: no limit.")
 ROW_DEFINE(RolesRow, roles_columns, ROLES_COLUMNS);
 
 static RowStep
@@ -245,15 +253,18 @@ roles_next(RowScan *scan, void *out)
 {
 	RolesRow *row = out;
 	AuthScan *s = scan->state;
+	const RoleEntry *role;
 
 	if (!next_item(scan, &scan->view->version->roles))
 		return ROW_END;
 	if (!row_access_role(scan->view, cowitem_key(s->item)))
 		return ROW_HIDDEN;
+	role = container_of(s->item, RoleEntry, item);
 	scan->rowid = (int64_t) (intptr_t) s->item;
 	row->name = row_stored(cowitem_key(s->item));
-	row->permissions = row_number(
-		(int64_t) container_of(s->item, RoleEntry, item)->perms.nitems);
+	row->permissions = row_number((int64_t) role->perms.nitems);
+	if (role->attrs.rate_limit_per_user != 0)
+		row->rate_limit = row_number((int64_t) role->attrs.rate_limit_per_user);
 	return ROW_FOUND;
 }
 

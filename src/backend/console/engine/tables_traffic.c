@@ -8,6 +8,7 @@
 #include <math.h>
 
 /* this layer and below */
+#include "authstore/usage.h"
 #include "rowaccess.h"
 #include "storage/ipc/traffic.h"
 #include "tables.h"
@@ -52,7 +53,16 @@
 		   "Other refusals, such as for a lease that does not exist.") \
 	COLUMN(evicted, PG_INT8, NOT_NULL, \
 		   "Connections that were closed to make room for others.") \
-	LABEL_COLUMN(COLUMN)
+	LABEL_COLUMN(COLUMN) \
+	COLUMN( \
+		rate_limit, PG_INT8, NULLABLE, \
+		"The lowest rate limit of the user and its roles, in calls per second; NULL: none.") \
+	COLUMN( \
+		wait_rate, PG_FLOAT8, NULLABLE, \
+		"Milliseconds that calls wait for that limit per second, averaged like request_rate.") \
+	COLUMN( \
+		waited_ms, PG_INT8, NULLABLE, \
+		"Total time that calls have waited for a rate limit; NULL: the member runs release 3.0.")
 ROW_DEFINE(TrafficTableRow, traffic_columns, TRAFFIC_COLUMNS);
 
 /* the position of the column that shows the total of each counter */
@@ -61,6 +71,7 @@ static const uint32_t total_columns[TRAFFIC_COUNTERS] = {
 	[TRAFFIC_REQUESTS] = TOTAL(requests),
 	[TRAFFIC_RECEIVED_BYTES] = TOTAL(received_bytes),
 	[TRAFFIC_SENT_BYTES] = TOTAL(sent_bytes),
+	[TRAFFIC_WAITED_MS] = TOTAL(waited_ms),
 	[TRAFFIC_DENIED] = TOTAL(denied),
 	[TRAFFIC_UNAUTHENTICATED] = TOTAL(unauthenticated),
 	[TRAFFIC_OVER_LIMIT] = TOTAL(over_limit),
@@ -70,10 +81,11 @@ static const uint32_t total_columns[TRAFFIC_COUNTERS] = {
 	[TRAFFIC_INVALID] = TOTAL(invalid),
 	[TRAFFIC_EVICTED] = TOTAL(evicted),
 };
-static_assert(TOTAL(label) == TOTAL(requests) + TRAFFIC_COUNTERS,
-			  "each counter has a column");
+static_assert(TOTAL(label) == TOTAL(requests) + TRAFFIC_COUNTERS - 1,
+			  "each counter but waited_ms has a column before label");
 
 static RowStep traffic_row(RowScan *scan, void *out);
+static RowValue row_rate_limit(const StoreVersion *v, Bytes user);
 static RowValue row_rate(float rate);
 
 const RowSource table_traffic = {
@@ -123,6 +135,10 @@ traffic_row(RowScan *scan, void *out)
 	if (row->refusal_rate.real > 0)
 		row->top_refusal =
 			row_literal(traffic_columns[total_columns[top]].name);
+	if (t->is_user)
+		row->rate_limit =
+			row_rate_limit(scan->view->version, bytes_from_cstr(t->name));
+	row->wait_rate = row_rate(t->rates[TRAFFIC_WAITED_MS]);
 	row->since = row_time(t->since_ms);
 	for (int c = 0; c < TRAFFIC_COUNTERS; c++)
 	{
@@ -130,6 +146,22 @@ traffic_row(RowScan *scan, void *out)
 		values[total_columns[c]] = row_number((int64_t) t->totals[c]);
 	}
 	return ROW_FOUND;
+}
+
+/*
+ * The limit of a user, with the roles that its source gave last.  It is NULL
+ * for a name that may have been cut, and could be another user's.
+ */
+static RowValue
+row_rate_limit(const StoreVersion *v, Bytes user)
+{
+	const Identity identity = {
+		.user = user, .roles = usage_source_roles(v, usage_of_user(v, user))};
+	const uint64_t limit = identity_rate_limit(v, &identity);
+
+	if (limit == 0 || user.len == SLOT_USER_BYTES - 1)
+		return row_literal(NULL);
+	return row_number((int64_t) limit);
 }
 
 /* A rate with one decimal, so that it reaches 0 after the traffic has ended. */

@@ -80,7 +80,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 %token <name> LOGIN RETAIN
 %token <name> CERTIFICATE SERIAL ISSUER
 %token TO USER ROLE IF ONLY
-%token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN UPGRADE
+%token <name> PASSWORD NOLOGIN RATE KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN UPGRADE
 %token <name> SECRET
 
 /* queries */
@@ -108,6 +108,8 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 
 /* administration */
 %type <name> name account setting copy_word declare_word savepoint
+%type <name> rate_limit
+%type <flag> user_or_role
 %type <string> setting_value setting_item
 %type <names> accounts words optional_words copy_options copy_words declare_words
 
@@ -783,6 +785,11 @@ user_statement:
 		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $4)); }
 	| ALTER user_or_role account optional_with user_change
 		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3)); }
+	| ALTER user_or_role account optional_with RATE LIMIT rate_limit
+		{
+			statement_attribute(p, @7, $2 ? AUTHATTR_ROLE_RATE_LIMIT : AUTHATTR_RATE_LIMIT, $7);
+			statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3));
+		}
 	| ALTER user_or_role account LIMIT
 		{
 			parser_fail_hint(p, @4, "42601", "a storage limit belongs to a prefix, not to a role or user",
@@ -901,9 +908,15 @@ client_roles:
 	| IN ROLE accounts				{ statement_roles(p, $3); }
 ;
 
+/* True for ROLE.  The two are synonyms in clauses that only a user can have. */
 user_or_role:
-	USER
-	| ROLE
+	USER							{ $$ = false; }
+	| ROLE							{ $$ = true; }
+;
+
+rate_limit:
+	NUMBER							{ $$ = $1; }
+	| NAME							{ statement_check_word(p, @1, $1, "none"); $$ = NULL; }
 ;
 
 byte_limit:
@@ -1032,6 +1045,7 @@ name:
 	| PASSWORD
 	| NOLOGIN
 	| LOGIN
+	| RATE
 	| RETAIN
 	| DISCARD						{ $$ = "discard"; }
 	| KEY

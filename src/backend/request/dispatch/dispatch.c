@@ -28,6 +28,7 @@
 #include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
+#include "request/ratelimit.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
 #include "request/withdrawal.h"
@@ -36,6 +37,8 @@
 
 static ReqResult decode_and_run(Request *req, Bytes wire);
 static ReqResult run_handler(Request *req, ErrCode decoded);
+static ReqResult start_call(Request *req);
+static ReqResult restart_call(Request *req);
 static ReqResult take_message(Request *req, Bytes wire);
 static ReqResult give_message(Request *req);
 static ReqResult run(Request *req, ReqEventFn handler);
@@ -130,7 +133,22 @@ run_handler(Request *req, ErrCode decoded)
 	 */
 	if (req->rpc->kind == RPC_BIDI)
 		return req->rpc->handler(req);
-	return run(req, req->rpc->handler);
+	return run(req, start_call);
+}
+
+/* The client is known: call the handler when its rate limit allows that. */
+static ReqResult
+start_call(Request *req)
+{
+	return ratelimit_run(req, restart_call);
+}
+
+/* Repeat all checks after that wait, because the token may be revoked by now.
+ */
+static ReqResult
+restart_call(Request *req)
+{
+	return run_handler(req, ERR_NONE);
 }
 
 /*

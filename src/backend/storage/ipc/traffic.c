@@ -210,8 +210,9 @@ add_to_table(bool is_user, const char *name, const uint64_t *counts)
 
 		table->entries[i].row.totals[c] += counts[c];
 		table->entries[i].recent[c] += (float) counts[c];
-		table->weights[i] +=
-			(double) counts[c] / (is_bytes ? BYTES_PER_WEIGHT : 1);
+		if (c != TRAFFIC_WAITED_MS)
+			table->weights[i] +=
+				(double) counts[c] / (is_bytes ? BYTES_PER_WEIGHT : 1);
 	}
 }
 

@@ -24,6 +24,7 @@ typedef enum TrafficCounter
 	TRAFFIC_REQUESTS,
 	TRAFFIC_RECEIVED_BYTES,
 	TRAFFIC_SENT_BYTES,
+	TRAFFIC_WAITED_MS, /* by calls, for a rate limit */
 
 	/* the kinds of refusals */
 	TRAFFIC_DENIED,
