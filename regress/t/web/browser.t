@@ -712,6 +712,31 @@ def test_load():
         r'(?s)^noisy\s.*B/s\s+12 MB.*denied',
         "the Load view puts the busiest user first, with the sum of all members and the reason for the refusals",
     )
+    browser.click('button', 'Limit', row='noisy')
+    browser.fill('Calls per second', '5')
+    browser.confirm('Apply')
+    assert claviger.wait_until(
+        lambda: is_refused(
+            company[0], 'noisy', 'KV/Put', key=b'/x', value=b'v' * 30000
+        )
+        and claviger.metric(company[0], 'claviger_rate_limit_delayed_total')
+    )
+    TAP.like(
+        browser.read('tbody tr:first-child', 's/request'),
+        r'(?s)^noisy\s.*\s5/s\s*per member\s+[\d.]+ m?s/request',
+        'the Load view sets a rate limit, and shows it with the time waited',
+    )
+    browser.click('button', 'Limit', row='noisy')
+    # clearing a field alone sends no input event
+    browser.fill('Calls per second', '1' + Keys.BACKSPACE)
+    browser.confirm('Apply')
+    TAP.equal(
+        company.admin.value(
+            "SELECT rate_limit FROM users WHERE name = 'noisy'"
+        ),
+        None,
+        'an empty field lifts the limit',
+    )
     company.admin.ask(
         "DROP USER noisy; ALTER PREFIX '/tight/' LIMIT 100000; PUT '/tight/k' '%s'"
         % ('v' * 85000)

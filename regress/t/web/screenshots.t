@@ -303,6 +303,7 @@ for team, part in ('accounts', 1.01), ('catalog', 0.86), ('payments', 0.4):
     )
 browser.visit('load?list=limits')
 look('limits')
+company.admin.ask('ALTER USER billing RATE LIMIT 50')
 browser.visit('load')
 for n in range(3000):
     company.error_of(
@@ -314,6 +315,9 @@ for n in range(3000):
     )
 browser.find('tr', 'denied')
 look('load')
+browser.click('button', 'Limit', row='billing')
+look('rate-limit')
+browser.click('button', 'Cancel')
 for user in 'auditor', 'ana.berg':
     browser.log_out()
     browser.log_in(user)
