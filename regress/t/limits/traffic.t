@@ -224,7 +224,7 @@ def test_noisy_client():
     def read(token, key=b'/app/none'):
         return Call(connection, RANGE, token, key=key)
 
-    find, inspect, disable, enable, find_idle = document.blocks(
+    find, limit, inspect, lift, disable, enable, find_idle = document.blocks(
         'runbooks.md', 'A noisy client'
     )
     token = add_user('shop')
@@ -241,6 +241,13 @@ def test_noisy_client():
         shell(inspect),
         r'(?s)127\.0\.0\.3.*share_bytes.*/payroll',
         'the runbook shows its address, account and denials',
+    )
+    limits = []
+    for step in limit, lift:
+        shell(step)
+        limits += root.ask("SELECT rate_limit FROM traffic WHERE name = 'shop'")
+    TAP.equal(
+        limits, [['100'], [None]], 'the runbook sets and lifts a rate limit'
     )
     peak = rate()
     shell(disable)
