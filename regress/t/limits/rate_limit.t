@@ -254,11 +254,45 @@ def test_revoked_token():
     connection = connect(token)
     call = Call(connection, 'KV/Range', token, key=b'/dev/k', serializable=True)
     catch_up(connection)
-    run("REVOKE TOKEN SECRET '%s'; ALTER USER leaver RATE LIMIT NONE" % token)
+    run("REVOKE TOKEN SECRET '%s'" % token)
     TAP.equal(
         error_of_call(call),
         'etcdserver: invalid auth token',
-        'a call fails if its token was revoked during the wait',
+        'a waiting call fails as soon as its token is revoked',
+    )
+
+
+def test_console():
+    add_user('typist')
+    run('ALTER USER typist RATE LIMIT 50')
+    session = FIRST.console('typist', 'p')
+    began = time.monotonic()
+    session.ask("PUT '/dev/k' '%s'" % ('v' * 4096 * 99))
+    session.ask("PUT '/dev/k' ''")
+    TAP.ok(
+        time.monotonic() - began >= 1,
+        "the console's next write pays for a large one",
+    )
+
+
+def test_started_calls():
+    """A follower runs these calls again, because their lease is unknown."""
+    token, follower = add_user('early'), MEMBERS.followers()[0]
+    connection = connect(token, member=follower)
+    held = follower.points.arm(*claviger.HOLD)
+    MEMBERS.leader().console().ask('ALTER USER early RATE LIMIT 1')
+    with connection.batch():
+        calls = [
+            Call(connection, 'KV/Put', token, key=b'/dev/k', lease=12345)
+            for _ in range(RATE)
+        ]
+    catch_up(connection)
+    before = metric(follower, DELAYED)
+    follower.points.disarm(held)
+    TAP.equal(
+        (set(errors(calls)), metric(follower, DELAYED) - before),
+        ({'etcdserver: requested lease not found'}, 0),
+        'a new limit does not delay calls that have started',
     )
 
 
@@ -366,6 +400,16 @@ def test_root():
     TAP.ok(not is_delayed(token), 'root can still log in and lift it')
 
 
+def test_auth_disable():
+    token = add_user('last')
+    stall('USER last', token)
+    connection = connect(token)
+    call = put(connection, token)
+    catch_up(connection)
+    run('AUTH DISABLE')
+    TAP.equal(error_of_call(call), None, 'AUTH DISABLE ends the wait')
+
+
 def test_connection():
     """A single call leaves a debt of ten seconds here."""
     server = claviger.Cluster(
@@ -405,7 +449,8 @@ MEMBERS = claviger.Cluster(
         '--hba-file='
         + write(
             'hba',
-            'local root trust\nhost root,+clav_console all password\n'
+            'local root trust\nlocal all password\n'
+            'host root,+clav_console all password\n'
             + SSO.rule('map=sso roles_claim=groups')
             + BARE.rule(),
         ),
@@ -413,6 +458,7 @@ MEMBERS = claviger.Cluster(
     ],
     kind=releases.RealIfLong,
     audit=True,
+    points=[claviger.HOLD],
 ).start()
 FIRST = MEMBERS[0]
 MEMBERS.enable_auth()
@@ -430,8 +476,11 @@ FIRST.put('/dev/large', LARGE)
 test_rate()
 test_waiting()
 test_revoked_token()
+test_console()
+test_started_calls()
 test_roles_and_files()
 test_issuers()
 test_root()
+test_auth_disable()
 test_connection()
 TAP.done()

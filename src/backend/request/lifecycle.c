@@ -434,6 +434,8 @@ follow_request(Request *req, CredentialState state)
 	}
 	else if (state == CREDENTIAL_WITHDRAWN && pending_is_unsent(req))
 		request_complete(req, &(Completion) {.error = ERR_INVALID_AUTH_TOKEN});
+	else if (state == CREDENTIAL_WITHDRAWN && req->rate_limit.queue != NULL)
+		request_settle(req, request_fail(req, ERR_INVALID_AUTH_TOKEN));
 	else if (req->auth.caller.req != NULL)
 		identify_end_wait(req, state);
 	else if (identify_is_lasting(req) && req->handler.on_writable != NULL)

@@ -75,14 +75,19 @@ static ReqResult refuse(Request *req);
 static uint64_t limit_of(const Request *req);
 static uint64_t hash_user(Bytes name);
 
-/* The handler may run again after an auth barrier, which costs no token. */
+/*
+ * The handler may run again after an auth barrier.  A call that has started
+ * never waits then, even if its user has just been given a limit.
+ */
 ReqResult
 ratelimit_run(Request *req, ReqEventFn restart)
 {
 	const uint64_t rate = limit_of(req);
 
 	Assert(req->rpc->kind != RPC_BIDI && req->rate_limit.queue == NULL);
-	if (likely(rate == 0) || req->rate_limit.is_admitted)
+	if (likely(rate == 0))
+		req->rate_limit.is_admitted = true;
+	if (req->rate_limit.is_admitted)
 		return req->rpc->handler(req);
 	req->rate_limit.restart = restart;
 	return run_limited(req, rate);
@@ -227,7 +232,7 @@ enqueue(RateLimitQueue *queue, Request *req)
 
 	Assert(req->state == REQ_IDENTIFYING);
 	limit->queue = queue;
-	limit->weight = 1 + req->stats.received_bytes / BYTES_PER_TOKEN;
+	limit->weight = 1 + limit->message_bytes / BYTES_PER_TOKEN;
 	limit->give_up_ms =
 		deadline_ms == 0 ? INT64_MAX : (req->started_ms + deadline_ms) / 2;
 	timer_set(req, TAILQ_EMPTY(&queue->calls) ? 0 : limit->give_up_ms,
@@ -304,7 +309,7 @@ admit(Request *req, uint64_t rate)
 {
 	req->rate_limit.is_admitted = true;
 	req->rate_limit.rate = rate;
-	ratelimit_charge(req, req->stats.received_bytes);
+	ratelimit_charge(req, req->rate_limit.message_bytes);
 }
 
 /* Fail a call.  request_settle() then removes it from its queue. */
@@ -321,6 +326,7 @@ limit_of(const Request *req)
 {
 	SessionToken *token = req->auth.token;
 	const StoreVersion *v;
+	uint64_t rate;
 
 	if (token == NULL)
 		return 0;
@@ -330,8 +336,9 @@ limit_of(const Request *req)
 		token->rate_limit = identity_rate_limit(v, &req->auth.identity);
 		token->rate_limit_revision = v->auth_revision;
 	}
+	rate = store_authenticates(v) ? token->rate_limit : 0;
 	store_unpin();
-	return token->rate_limit;
+	return rate;
 }
 
 /* A strong hash, so that nobody can choose a name that shares a bucket. */

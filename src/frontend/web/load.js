@@ -5,13 +5,15 @@
 import {user} from './api.js';
 import {confirmChange} from './change.js';
 import {el} from './dom.js';
-import {quoteName} from './keyrange.js';
+import {quoteName, utf8Of} from './keyrange.js';
 import {
 	badge, button, count, empty, field, gauge, heading, listSwitcher, listing, literal, muted, queryPanel, size,
 	textInput, userLink, userName,
 } from './widgets.js';
 
 const POLL_MS = 2000;
+/* traffic cuts names to this length, so such a name may be another user's */
+const CUT_NAME_BYTES = 63;
 const REFUSALS = ['denied', 'unauthenticated', 'over_limit', 'no_space', 'too_large', 'too_many', 'invalid', 'evicted'];
 const SUMS = [
 	'request_rate', 'received_rate', 'sent_rate', 'refusal_rate', 'wait_rate', 'requests', 'received_bytes', 'sent_bytes',
@@ -39,7 +41,8 @@ ORDER BY sum(request_rate + (received_rate + sent_rate) / 4096) DESC, sum(reques
 			row => Number(row.rate_limit)],
 		['Waited', row => row.waited_ms > 0 && [`${duration(meanWaitMs(row))}/request`, el('small', duration(row.waited_ms))],
 			'number', meanWaitMs],
-		['', row => user.isAdmin && row.kind === 'user' && button('Limit…', () => setRateLimit(row)), 'actions'],
+		['', row => user.isAdmin && row.kind === 'user' && utf8Of(row.name).length < CUT_NAME_BYTES &&
+			button('Limit…', () => setRateLimit(row)), 'actions'],
 	],
 	whenEmpty: ['No requests yet'],
 	note: 'Rates are averages of about the last ten seconds on all members. The totals below them include closed ' +

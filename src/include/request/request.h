@@ -346,6 +346,7 @@ typedef struct ReqTimer
 /* Owner: request/ratelimit.c.  All zeros unless the user has a rate limit. */
 typedef struct ReqRateLimit
 {
+	size_t message_bytes; /* of the request, as protobuf */
 	uint64_t user_hash;
 	bool is_admitted; /* it needs no further token */
 	uint64_t rate;	  /* the limit at its admission; 0: none */

@@ -55,6 +55,7 @@ dispatch_request(Request *req, Bytes message)
 	Assert(req->rpc->kind != RPC_BIDI || req->rpc->handler == NULL);
 	request_begin(req);
 	rpcstats_received(req, message.len);
+	req->rate_limit.message_bytes = message.len;
 	request_settle(req, decode_and_run(req, message));
 }
 
@@ -66,6 +67,7 @@ dispatch_unpacked(Request *req, ProtobufCMessage *message)
 	Assert(protobuf_c_message_check(message));
 	request_begin(req);
 	rpcstats_received(req, 0);
+	req->rate_limit.message_bytes = protobuf_c_message_get_packed_size(message);
 	req->message = message;
 	request_settle(req, run_handler(req, ERR_NONE));
 }
@@ -143,8 +145,7 @@ start_call(Request *req)
 	return ratelimit_run(req, restart_call);
 }
 
-/* Repeat all checks after that wait, because the token may be revoked by now.
- */
+/* Repeat all checks after that wait, because the token may have expired. */
 static ReqResult
 restart_call(Request *req)
 {
