@@ -233,7 +233,10 @@ def test_rpcs():
 
 def test_search(tried):
     text = claviger.tool(
-        'clav_audit', '-e', '-o', 'reads', '-p', NARROW, server.audit_path
+        'clav_audit',
+        *'-e -o reads -f 2001-01-01 -t 2999-01-01 -p'.split(),
+        NARROW,
+        server.audit_path,
     )[1]
     found = {
         json.loads(line)['seq'] for line in text.split('\n') if line[:1] == '{'
@@ -382,6 +385,18 @@ def configure(prefixes):
 
 
 def test_invalid_options():
+    TAP.contains(
+        claviger.tool(
+            'clav_module',
+            'audit_log',
+            'stdout=on',
+            'reads=a',
+            'reads=b',
+            'start',
+        )[1],
+        'option "reads" is repeated',
+        'a repeated option causes a warning',
+    )
     for prefixes in '/a/,', ',', '/a/,,/b/', '/a/' * 2000:
         status, output = claviger.tool(
             'clav_module',

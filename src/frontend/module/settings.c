@@ -68,6 +68,11 @@ settings_take(const ClavModule *module, Bytes list)
 					 name.data);
 			return false;
 		}
+		if (value->is_given)
+			clav_log(
+				CLAV_WARNING,
+				"option \"%s\" is repeated, and only its last value is used",
+				value->setting->name);
 		copy = xmalloc(text.len + 1);
 		memcpy(copy, text.data, text.len);
 		copy[text.len] = '\0';
