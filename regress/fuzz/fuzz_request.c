@@ -8,11 +8,13 @@
  * decoded by the members who will apply it; no version stays pinned.  With
  * HOW_EARLY, the message first serves as the token in the headers of an upload.
  * For LeaseKeepAlive, each byte of the rest is an event on the stream.
- * Other requests run once more with a required audit, which may fail.
+ * Other requests run once more with a required audit, which may fail, and once
+ * with a rate limit.
  */
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 
 #include "../../src/backend/request/settle.h"
@@ -241,6 +243,39 @@ play_audited(RpcId id, uint8_t how, Bytes message)
 		  settle_held_bytes() == 0);
 }
 
+/* Give all users this limit; 0: none. */
+static void
+set_rate_limit(uint64_t rate)
+{
+	static uint64_t nchanges;
+
+	world.rate_limit = rate;
+	world.version.auth_revision += ++nchanges;
+}
+
+/* A call that waits for its limit does nothing, and may end in any way. */
+static void
+play_limited(RpcId id, uint8_t how, Bytes message)
+{
+	set_rate_limit(1);
+	double_send_bytes(id, who(how), message);
+	if (world.answer.n == 0 && world.req->rate_limit.queue != NULL)
+	{
+		requests_expire(0);
+		check(world.answer.n == 0 && world.nauthorized == 0);
+		if ((how & HOW_CANCEL) == 0)
+		{
+			set_rate_limit(0);
+			for (int i = 0; i < 2; i++)
+				requests_expire(clock_monotonic_ms() + 1000);
+			check(world.answer.n == 1 || world.req->rate_limit.queue == NULL);
+			double_run_for_auth_change();
+		}
+	}
+	play_on(how);
+	check(world.pins == 0 && requests_outstanding() == 0);
+}
+
 /* Begin a new world, as the second byte of the input describes it. */
 static void
 set_up(uint8_t how)
@@ -299,5 +334,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	check(requests_outstanding() == 0);
 	set_up(how);
 	play_audited(id, how, bytes_make(data + 2, size - 2));
+	set_up(how);
+	play_limited(id, how, bytes_make(data + 2, size - 2));
 	return 0;
 }

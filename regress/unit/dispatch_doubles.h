@@ -58,6 +58,7 @@
 #include "storage/ipc/published.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/tokenbucket.h"
 #include "storage/ipc/wakeup.h"
 #include "storage/ipc/workmem.h"
 
@@ -123,10 +124,11 @@ typedef struct World
 	/* tokens */
 	uint64_t generation; /* records of another one are stale */
 	bool are_withdrawn;
-	Buf prompt_reply; /* to the check of a token other than "opaque" */
-	bool is_audited;  /* a module records all classes of events */
-	bool has_events;  /* the audit's mailbox waits for a reply */
-	Buf audit_reply;  /* empty: it has not come yet */
+	Buf prompt_reply;	 /* to the check of a token other than "opaque" */
+	uint64_t rate_limit; /* of all users; change the auth revision with it */
+	bool is_audited;	 /* a module records all classes of events */
+	bool has_events;	 /* the audit's mailbox waits for a reply */
+	Buf audit_reply;	 /* empty: it has not come yet */
 
 	/* what mvcc was asked */
 	int nranges;
@@ -718,6 +720,19 @@ valueref_read(const ValueRef *ref, size_t n, Buf *out)
 	return true;
 }
 
+/* the log is empty */
+uint64_t
+vlog_seek(const VersionLog *log, int64_t revision)
+{
+	return 0;
+}
+
+const KvVersion *
+vlog_get(const VersionLog *log, uint64_t position)
+{
+	abort();
+}
+
 const KvVersion *
 vlog_previous(const VersionLog *log, const KvVersion *kv)
 {
@@ -1050,7 +1065,19 @@ auth_role(const StoreVersion *v, Bytes name)
 uint64_t
 identity_rate_limit(const StoreVersion *v, const Identity *identity)
 {
-	return 0;
+	return world.rate_limit;
+}
+
+/* A user with a limit is always an hour in debt. */
+int64_t
+tokenbucket_take(TokenBucketKey key, uint64_t n, int64_t now_us)
+{
+	return now_us + INT64_C(3600000000);
+}
+
+void
+tokenbucket_put_back(TokenBucketKey key, int64_t now_us)
+{
 }
 
 Bytes

@@ -71,10 +71,11 @@ def check_cluster(name):
 
 def test_who_read():
     ask, who_could, older = blocks('Who read or changed a prefix')
-    must(f'{AS_BILLING} put /billing/rate 1.5')
+    since = must('sleep 1; date -Is')
+    must(f'{AS_BILLING} put /billing/rate 1.5; sleep 1')
     check(
         'clav_audit names the writer, and knows that reads are not audited',
-        ask.replace(' --from 2027-01-01', '').rstrip() + ' || :',
+        ask.replace('2027-01-01', since).rstrip() + ' || :',
         r'(?s)billing .*reads: unknown.*were not audited.*changes: \d+ user',
     )
     check('the runbook shows who could have read', who_could, 'billing')

@@ -168,7 +168,16 @@ def test_each_kind():
         'the audit event of Lock names the key that it created',
     )
     client.call('Lease/LeaseRevoke', ID=255)
-    check('Lease/LeaseRevoke', {'op': 'revoke', 'lease': 'ff', 'deleted': 2})
+    check(
+        'Lease/LeaseRevoke',
+        {
+            'op': 'revoke',
+            'lease': 'ff',
+            'deleted': 2,
+            'first_key': 'lock/ff',
+            'last_key_base64': '////',
+        },
+    )
     sql.ask("PUT '%s' 'SECRET'" % ('k' * 600))
     check('KV/Put', {'op': 'put', 'key': 'k' * 512, 'key_is_cut': True})
     sql.ask("DELETE PREFIX 'k'")

@@ -22,6 +22,10 @@ from claviger.storage.volumes import MIB
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)
 NO_SHARE = 'claviger: the audit log is nearly full, and this user has used up its share of the remaining space'
+# Unavailable, after which a stock client resumes its stream
+RESUME = (
+    'claviger: the audit is not available, and no request is served without it'
+)
 FREE_BYTES = 2 * MIB
 # a name that makes each event large, so that the floods are short
 PADDING = '-' * 900
@@ -106,9 +110,10 @@ def flood(name, is_required):
             errors |= burst(user, token, *FLOODS['puts'])
         if free_bytes(server) == 0:
             break
+    refusal = RESUME if name in ('watches', 'keepalives') else NO_SHARE
     TAP.equal(
         errors - {'53400'},
-        {None, NO_SHARE} if is_required else {None},
+        {None, refusal} if is_required else {None},
         '%s: %s' % (name, 'refused at last' if is_required else 'all served'),
     )
 
@@ -148,9 +153,19 @@ def test_recovery():
         reports and reports[0]['permitted'] > 0,
         'the log names the user whose events were suppressed',
     )
+    TAP.ok(
+        wait_until(lambda: NO_SHARE in burst(user, None, *FLOODS['logins']))
+        and server.audit_events(name=user, decision='denied', error=NO_SHARE),
+        'a right password that is refused for lack of a share is recorded',
+    )
     end = audit.take_checkpoints(server)
     status, text = claviger.tool(
-        'clav_audit', '-p', '/other/', '--to', end, server.audit_path
+        'clav_audit',
+        '-p/other/',
+        '--from=2001-01-01',
+        '--to',
+        end,
+        server.audit_path,
     )
     TAP.ok(
         status == 1 and 'nobody' not in text and 'suppressed: ' in text,

@@ -11,6 +11,7 @@ import signal
 import claviger
 from claviger import Stream
 from claviger.auth.labels import Issuer
+from claviger.client.rawgrpc import Call, Connection
 from claviger.deployment import document
 from claviger.server import audit, releases
 
@@ -27,8 +28,8 @@ class Answer:
         self.status, self.text = claviger.tool(
             'clav_audit',
             '--prefix=' + prefix,
-            *(['--from', begin] if begin else []),
-            *(['--to', end] if end else []),
+            '--from=' + begin,
+            '--to=' + end,
             *more,
             *(files or [member.audit_path for member in cluster]),
         )
@@ -102,6 +103,8 @@ def test_answers():
     m3.revoke_lease(lease, token=bob)
     issuer.visit(m2, 'u1', 'Eve  \x1b[2J', 'admins', key='/pay/card')
     m3.range('/', range_end=b'0', token=bob)
+    for member, user in (m1, 'ann'), (m2, 'ann'), (m3, 'bob'):
+        member.audit_events(user=user, outcome='applied')
     end = mark()
     answer = Answer(quiet, end)
     TAP.equal(
@@ -110,7 +113,7 @@ def test_answers():
             (0, '2 users', '2 users'),
             {
                 'ann': ('0', '0', '2', '1', 'm1,m2'),
-                'bob': ('1', '0', '1', '0', 'm3'),
+                'bob': ('1', '0', '1', '1', 'm3'),
                 'sso:u1': (answer.rows['sso:u1'][0], '1', '0', '0', '0', 'm2'),
             },
         ),
@@ -130,15 +133,10 @@ def test_answers():
         [('m2', 'sso:u1', 'KV/Range'), ('m3', 'bob', 'KV/Range')],
         '--events lists the events of all members in the order of time',
     )
-    TAP.equal(
-        Answer(None, None).short[:2],
-        (0, '2 users'),
-        'by default the period is the one that all logs cover',
-    )
     check(
         Answer(begin, quiet, prefix='/'),
         (1, 'unknown', '1 user'),
-        'm2 from %s to %s: reads of this prefix were not audited'
+        'm2 from %s to %s: reads of this prefix were not audited, only those of /pay/,/hr/'
         % (begin, quiet),
         'reads of a wider prefix than the audited one are unknown',
     )
@@ -168,7 +166,7 @@ def test_files(begin, end):
     )
     hashless = lambda line: re.sub(r',"hash":"\w+"', '', line)
     for name, files, pattern in (
-        ('a missing member', others, 'm2 from'),
+        ('a missing member', others, 'm2 from .*its files are missing'),
         ('a missing older file', [newer, *others], 'm2 from'),
         ('a missing newer file', [older, *others], 'm2 from'),
         ('a removed line', lambda l: l[:at] + l[at + 1 :], 'damaged: '),
@@ -193,14 +191,39 @@ def test_files(begin, end):
     check(
         Answer('2001-01-01', end),
         UNKNOWN,
-        'm3 from 2001',
+        'm3 from 2001.*its log begins later',
         'the time before the logs is unknown',
     )
     check(
         Answer(begin, '2999-01-01', prefix='/hr/'),
         (1, 'unknown, but at least 1 user', 'unknown'),
-        'm3 from .* to 2999',
+        'm3 from .* to 2999.*newer file is missing',
         'the time after the last checkpoint is unknown',
+    )
+
+
+def test_lagging_revocation():
+    """The member that revokes a lease does not know its key yet."""
+    leader = cluster.leader()
+    follower = cluster.followers()[0]
+    lease, token = leader.grant_lease(), leader.add_user('late')
+    connection = Connection(follower.port)
+    Call(connection, 'KV/Range', token, key=b'k').next()
+    held = follower.points.arm(*claviger.HOLD)
+    leader.put('/pay/leased', '1', lease=lease)
+    call = Call(connection, 'Lease/LeaseRevoke', token, ID=lease)
+    (decision,) = follower.audit_events(user='late', rpc='Lease/LeaseRevoke')
+    assert 'first_key' not in decision
+    follower.points.disarm(held)
+    call.next()
+    follower.audit_events(user='late', outcome='applied')
+    TAP.equal(
+        [
+            'late' in Answer(decision['time'], mark(), prefix=prefix).rows
+            for prefix in ('/pay/', '/hr/')
+        ],
+        [True, False],
+        'a revocation changes the keys that it has really deleted',
     )
 
 
@@ -233,6 +256,17 @@ def test_interruptions():
         member.start().stop()
         configure(member)
         member.start()
+
+    def hide_run_without_audit():
+        """The first authenticator never learns of the module."""
+        member.stop()
+        configure(member, None)
+        member.start().get('/pay/card')
+        first = claviger.auxiliary(member, 'authentica')
+        os.kill(first, signal.SIGSTOP)
+        configure(member)
+        claviger.reload(member)
+        kill_authenticator()
 
     def reload_with(*all_options):
         for options in *all_options, CLASSES + ' reads=/pay/,/hr/':
@@ -273,6 +307,7 @@ def test_interruptions():
             crashed,
         ),
         ('a run without the audit', run_without_audit, UNKNOWN, crashed),
+        ('a start without it', hide_run_without_audit, UNKNOWN, crashed),
         ('a reload without it', lambda: reload_with(None), UNKNOWN, crashed),
         (
             'another filter',
@@ -314,22 +349,41 @@ def test_runbook():
                 member, member.audit_path
             )
         )
-    for block in document.blocks('audit.md', 'Who read or changed a prefix')[
-        :1
-    ]:
-        TAP.like(
-            shell.attempt(
-                re.sub('--(from|to) "?[-0-9: ]+"?', '', block)
-            ).stdout,
-            'ann .*\nbob ',
-            "the manual's command works",
-        )
+    command = document.blocks('audit.md', 'Who read or changed a prefix')[0]
+    TAP.like(
+        shell.attempt(
+            command.replace('2027-01-07 09', '2001-01-01 09').replace(
+                '2027-01-07 17', '2999-01-01 17'
+            )
+        ).stdout,
+        'ann .*\nbob ',
+        "the manual's command works",
+    )
+    who_could = document.blocks('runbooks.md', 'Who read or changed a prefix')[
+        1
+    ]
+    TAP.equal(
+        [
+            bool(cluster[0].ask(statement.replace('2027', '2001')))
+            for statement in re.findall(r'(?s)sql "(.*?)"', who_could)
+        ],
+        [True, True],
+        "the runbook's statements work",
+    )
 
 
 def test_members():
     """A member that has left is not needed for later periods."""
+    begin = mark()
+    cluster.remove(cluster.add(learner=True))
+    check(
+        Answer(begin, mark(), prefix='/pay/unused/'),
+        (1, 'unknown, but at least 1 user', 'unknown'),
+        'added and removed again|[0-9a-f]{12} from',
+        'a member that no checkpoint lists makes the answer unknown',
+    )
     begin, gone = mark(), cluster[2]
-    cluster.remove(gone, via=cluster[0])
+    cluster.remove(gone, via=cluster.leader())
     middle = mark()
     end = mark()
     check(
@@ -338,8 +392,11 @@ def test_members():
         'm3 from',
         'a former member has to be there',
     )
-    TAP.equal(
-        Answer(middle, end).short, NOBODY, 'but not for the time after it left'
+    check(
+        Answer(middle, end),
+        NOBODY,
+        'assumed: m3 has served nobody',
+        'but not after it has left, which the answer says',
     )
 
 
@@ -352,7 +409,7 @@ def test_previous_release():
     old.get('/pay/card')
     old.stop()
     check(
-        Answer(None, None, files=[path]),
+        Answer('2001-01-01', '2999-01-01', files=[path]),
         (1, 'unknown, but at least 1 user', 'unknown'),
         'no checkpoints',
         'a file of release 3.0.0 shows its readers, but proves nothing',
@@ -362,15 +419,17 @@ def test_previous_release():
 def test_arguments():
     for arguments in (
         'FILE',
-        '-p a',
-        '-p a /nowhere',
-        '-p a -p b FILE',
-        '-p a --from yesterday FILE',
+        '-p a FILE',
+        '-p a PERIOD',
+        '-p a PERIOD /nowhere',
+        '-p a -p b PERIOD FILE',
+        '-p a --from yesterday --to 2027-01-01 FILE',
         '-p a --from 2027-01-02 --to 2027-01-01 FILE',
-        '-p a --only all FILE',
+        '-p a --only all PERIOD FILE',
     ):
+        words = arguments.replace('PERIOD', '-f 2027-01-01 -t 2027-01-02')
         status, text = claviger.tool(
-            'clav_audit', *arguments.replace('FILE', __file__).split()
+            'clav_audit', *words.replace('FILE', __file__).split()
         )
         TAP.ok(
             status == 2 and re.fullmatch('clav_audit: .*\n', text),
@@ -380,12 +439,13 @@ def test_arguments():
 
 
 issuer = Issuer()
-cluster = claviger.Cluster(3, issuer.args)
+cluster = claviger.Cluster(3, issuer.args, points=[claviger.HOLD], console=True)
 for member in cluster:
     member.audit_path = member.dir + '/audit'
     configure(member)
 cluster.start().enable_auth()
 test_files(*test_answers())
+test_lagging_revocation()
 test_watch()
 test_interruptions()
 test_runbook()

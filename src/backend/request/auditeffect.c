@@ -23,6 +23,8 @@
 /* this layer and below */
 #include "auditeffect.h"
 #include "auditjson.h"
+#include "state/mvcc/vlog.h"
+#include "storage/cow/store.h"
 
 typedef enum StepKind
 {
@@ -50,8 +52,9 @@ typedef struct PlanWalk
 	bool is_applied; /* false: list the writes of all branches, without results
 					  */
 	Cursor trace;
-	uint64_t count;	 /* the result of a plan that is not a transaction */
-	EventList *list; /* NULL: only count */
+	uint64_t count;	  /* the result of a plan that is not a transaction */
+	int64_t revision; /* of the reply */
+	EventList *list;  /* NULL: only count */
 	uint32_t nchanging;
 	uint32_t nunchanging;
 } PlanWalk;
@@ -61,11 +64,12 @@ typedef struct PlanWalk
 static bool plan_op(Buf *plan, const KvOp *op);
 static bool plan_branch(Buf *plan, const KvOp *ops, uint32_t n);
 static void plan_keys(Buf *plan, StepKind kind, KeyRange range);
-static void put_summary(Buf *out, PlanWalk walk, int64_t revision);
+static void put_summary(Buf *out, PlanWalk walk);
 static void walk_step(PlanWalk *walk, uint32_t depth, bool is_chosen);
 static void walk_branch(PlanWalk *walk, uint32_t depth, bool is_chosen);
 static bool count_step(PlanWalk *walk, const Step *step);
 static void put_step(const PlanWalk *walk, const Step *step);
+static void put_revoked_keys(Buf *out, int64_t revision, uint64_t nkeys);
 static void put_succeeded(Buf *out, uint64_t result);
 static uint64_t take_number(Cursor *cursor);
 static Bytes take_key(Cursor *cursor);
@@ -93,7 +97,8 @@ void
 auditeffect_put(Buf *out, Bytes plan, const Completion *done)
 {
 	PlanWalk walk = {.plan = cursor_make(plan),
-					 .count = (uint64_t) done->count};
+					 .count = (uint64_t) done->count,
+					 .revision = done->revision};
 	const bool is_txn = plan.data[0] == STEP_TXN;
 	EventList list;
 
@@ -109,7 +114,7 @@ auditeffect_put(Buf *out, Bytes plan, const Completion *done)
 	if (walk.is_applied && is_txn)
 		put_succeeded(out, walk.count);
 	if (walk.is_applied)
-		put_summary(out, walk, done->revision);
+		put_summary(out, walk);
 	else
 		auditjson_text(out, "error",
 					   bytes_from_cstr(err_info(done->error)->text));
@@ -180,12 +185,12 @@ plan_keys(Buf *plan, StepKind kind, KeyRange range)
  * revision of the reply is that of somebody else's write.
  */
 static void
-put_summary(Buf *out, PlanWalk walk, int64_t revision)
+put_summary(Buf *out, PlanWalk walk)
 {
 	Assert(walk.is_applied && walk.list == NULL);
 	walk_step(&walk, 0, true);
 	if (walk.nchanging > 0)
-		buf_printf(out, ",\"revision\":%" PRId64, revision);
+		buf_printf(out, ",\"revision\":%" PRId64, walk.revision);
 	if (walk.nunchanging > MAX_UNCHANGING)
 		buf_printf(out, ",\"omitted\":%" PRIu32,
 				   walk.nunchanging - MAX_UNCHANGING);
@@ -269,7 +274,29 @@ put_step(const PlanWalk *walk, const Step *step)
 	if (walk->is_applied &&
 		(step->kind == STEP_DELETE || step->kind == STEP_REVOKE))
 		buf_printf(out, ",\"deleted\":%" PRIu64, step->result);
+	if (walk->is_applied && step->kind == STEP_REVOKE && step->result > 0)
+		put_revoked_keys(out, walk->revision, step->result);
 	eventlist_add(walk->list);
+}
+
+/*
+ * Append the first and the last key that a revocation has deleted, unless its
+ * revision is compacted already.  The event of the decision may lack some, if
+ * this member was lagging.  Apply deletes the keys in their order.
+ */
+static void
+put_revoked_keys(Buf *out, int64_t revision, uint64_t nkeys)
+{
+	const StoreVersion *v = store_pin();
+	const uint64_t at = vlog_seek(&v->log, revision);
+
+	if (revision > v->compacted_revision && at + nkeys <= v->log.end)
+	{
+		auditjson_key(out, "first_key", kvversion_key(vlog_get(&v->log, at)));
+		auditjson_key(out, "last_key",
+					  kvversion_key(vlog_get(&v->log, at + nkeys - 1)));
+	}
+	store_unpin();
 }
 
 /* Append the branch of a transaction, under its name in etcd's API. */

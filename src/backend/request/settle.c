@@ -188,7 +188,9 @@ finish(Request *req)
 		request_fail(req, ERR_INTERNAL);
 	}
 	req->response.error = valuekeys_refine_error(req->response.error);
-	if (req->response.error == ERR_NOT_AUDITED && req->audit.is_suppressed)
+	/* a stock client resumes its watches only after Unavailable */
+	if (req->response.error == ERR_NOT_AUDITED && req->audit.is_suppressed &&
+		req->rpc->kind != RPC_BIDI)
 		request_fail(req, ERR_AUDIT_SHARE_USED);
 	else if (has_missed_leader(req))
 		request_fail(req, ERR_TIMEOUT_NO_LEADER);

@@ -28,7 +28,7 @@ import zlib
 HELP = '''\
 clav_audit shows from the audit logs who read or changed the keys of a prefix.
 
-usage: clav_audit --prefix PREFIX [OPTIONS] FILE ...
+usage: clav_audit --prefix PREFIX --from TIME --to TIME [OPTIONS] FILE ...
 
 Specify the audit files of all members, in any order.  They may be compressed
 with gzip.
@@ -37,8 +37,7 @@ Options:
   -p, --prefix PREFIX  the keys to ask about
   -f, --from TIME      the beginning of the period, such as 2027-01-08 or
                        "2027-01-08 09:30+01:00"; UTC unless a zone is given
-                       (default: the first checkpoints)
-  -t, --to TIME        the end of the period (default: the last checkpoints)
+  -t, --to TIME        the end of the period
   -o, --only reads|changes  ask only one of the two questions
   -e, --events         print the matching events as JSON instead of a table, and
                        the answer to standard error
@@ -49,6 +48,10 @@ Exit status: 0 if the answer is complete, 1 if any part of it is unknown or a
 file is damaged, 2 for invalid arguments or a file that cannot be opened.
 '''
 
+WATCHES_NOTE = '''\
+(A watch has an event every ten minutes and at each reload.  One from shortly
+before the period is counted too, because it may still have been running.)'''
+
 # see contrib/audit_log/line.c
 LINE = re.compile(rb'(\{"seq":(\d{1,20}),.*),"hash":"([0-9a-f]{64})"\}\n', re.S)
 NO_HASH = b'0' * 64
@@ -58,10 +61,17 @@ HEAD = re.compile(
 )
 # ROUND_MS of auditcheckpoint.c, and a margin
 WATCH_ROUND = datetime.timedelta(minutes=11)
-# the members write their checkpoints at different moments
-CHECKPOINT_SPREAD = datetime.timedelta(minutes=2)
 EARLIEST, LATEST = '0001-01-02T00:00:00.000Z', '9999-12-30T00:00:00.000Z'
 
+# what a line may raise that is JSON, or nearly, but not an event
+INVALID_EVENT = (
+    ArithmeticError,
+    AttributeError,
+    LookupError,
+    RecursionError,
+    TypeError,
+    ValueError,
+)
 # calls that continue to read after their event
 WATCHES = {'Watch/Watch', 'Election/Observe', 'Election/Campaign', 'Lock/Lock'}
 # calls whose events name no keys, because they concern all
@@ -73,8 +83,8 @@ COLUMNS = {'reads': ('reads', 'watches'), 'changes': ('writes', 'changes')}
 @dataclasses.dataclass
 class Query:
     prefix: bytes = None
-    begin: str = EARLIEST
-    end: str = LATEST
+    begin: str = None
+    end: str = None
     questions: tuple = tuple(COLUMNS)
     lists_events: bool = False
 
@@ -85,6 +95,7 @@ class Checkpoint:
 
     member: str
     members: tuple  # of (id, name)
+    removed_members: int
     reason: str
     since: str
     until: str
@@ -94,6 +105,7 @@ class Checkpoint:
     previous_start: str
     # 'all' or 'prefix' if the reads of the prefix are recorded, or else None
     reads: str
+    chosen: str  # the option "reads"
     has_writes: bool
 
 
@@ -139,7 +151,7 @@ def text_of(moment):
 
 def shown(text):
     """Clients choose names and labels, which must not control a terminal."""
-    is_plain = text.isprintable() and '  ' not in text and text[:1] not in '"('
+    is_plain = text.isprintable() and re.fullmatch(r'[^\s"(]\S*( \S+)*', text)
     return text if is_plain else json.dumps(text)
 
 
@@ -190,9 +202,16 @@ def has_changed(event, prefix):
     """Does the result of a write show a change of the prefix, or allow one?"""
     items = {'applied': 'operations', 'unknown': 'attempted'}
     return any(
-        item['op'] in ('put', 'delete')
-        and item.get('deleted') != 0
-        and touches(item, prefix)
+        item.get('deleted') != 0
+        and (
+            item['op'] in ('put', 'delete')
+            and touches(item, prefix)
+            or item['op'] == 'revoke'
+            and (
+                key_of(item, 'first_key') is None
+                or touches(item, prefix, 'first_key', 'last_key')
+            )
+        )
         for item in event.get(items.get(event['outcome']), ())
     )
 
@@ -237,6 +256,7 @@ def parse_checkpoint(event, prefix, known={}):
     return Checkpoint(
         member=sys.intern(event['member']),
         members=known.setdefault(members, members),
+        removed_members=int(event['removed_members']),
         reason=sys.intern(event['reason']),
         since=event.get('since'),
         until=shifted(event['until'], datetime.timedelta()),
@@ -245,6 +265,7 @@ def parse_checkpoint(event, prefix, known={}):
         started=sys.intern(event['started']),
         previous_start=event.get('previous_start'),
         reads=reads,
+        chosen=sys.intern(event['reads']),
         has_writes='writes' in classes,
     )
 
@@ -294,7 +315,7 @@ class Log:
                 self.pieces.append(piece)
             try:
                 self.take_event(piece if line else unhashed, text, head)
-            except (ValueError, LookupError, TypeError, AttributeError):
+            except INVALID_EVENT:
                 # Such a line may hide anything, so its chain ends before it.
                 if line:
                     piece.checkpoints.append(None)
@@ -405,11 +426,18 @@ def problem_between(before, after, question, round_began):
         return 'a process crashed, or the server ran without this log'
     if after.lost:
         return 'events were lost or suppressed'
+    if after.removed_members - before.removed_members > len(
+        dict(before.members).keys() - dict(after.members).keys()
+    ):
+        return 'another member was added and removed again'
     if question == 'changes':
         if not all(end.has_writes for end in ends):
             return 'writes were not audited'
     elif not ends[0].reads or not ends[-1].reads:
-        return 'reads of this prefix were not audited'
+        chosen = next(end.chosen for end in ends if not end.reads)
+        return 'reads of this prefix were not audited' + (
+            ', only those of ' + shown(chosen) if chosen else ''
+        )
     elif ends[0].reads != ends[-1].reads:
         return 'the choice of audited reads was changing'
     elif not was_stopped and (
@@ -422,7 +450,7 @@ def problem_between(before, after, question, round_began):
 def memberships(checkpoints):
     """For each member's id, its name and the time in which it may have served:
     from the last checkpoint that does not list it yet to the first that no
-    longer does."""
+    longer does.  A member that is cut off continues to list itself."""
     ordered = sorted(
         (each for each in checkpoints if each.members), key=lambda c: c.until
     )
@@ -440,61 +468,73 @@ def memberships(checkpoints):
     }
 
 
-def default_period(checkpoints, query):
-    """An end that the query leaves open is where the members' logs end, apart
-    from those that end much sooner than the others."""
-    times = collections.defaultdict(list)
-    for each in checkpoints:
-        times[each.member].append(each.until)
-    firsts, lasts = ([f(each) for each in times.values()] for f in (min, max))
-    begin, end = query.begin, query.end
-    if begin == EARLIEST and firsts:
-        limit = shifted(min(firsts), CHECKPOINT_SPREAD)
-        begin = max(time for time in firsts if time <= limit)
-    if end == LATEST and lasts:
-        limit = shifted(max(lasts), -CHECKPOINT_SPREAD)
-        end = min(time for time in lasts if time >= limit)
-    return begin, end
+def silent_departures(checkpoints, members, end):
+    """Notes on the members that have left without a recorded stop.  A member
+    that is cut off does not learn of its removal, and serves its old data."""
+    last = {c.member: c for c in sorted(checkpoints, key=lambda c: c.until)}
+    return [
+        'assumed: %s has served nobody since its removal, before %s'
+        % (name, left)
+        for member, (name, _, left) in members.items()
+        if left < end and (member not in last or last[member].reason != 'stop')
+    ]
 
 
-def gaps(periods, begin, end):
+def gaps(periods, begin, end, origin):
     """Yield (begin, end, problem) for what one member's periods leave unknown.
 
+    origin is the time at which the member's log began, if the files show that.
     Periods overlap if a clock was set back.  Then any problem counts.
     """
-    periods = sorted(p for p in periods if p[0] < end and p[1] > begin)
-    for first, last, problem in periods:
-        if first > begin:
-            yield begin, first, 'a file is missing, damaged, or of release 3.0'
-        if problem:
+    reached = begin
+    for first, last, problem in sorted(periods):
+        if reached < min(first, end):
+            yield reached, first, (
+                'its log begins later'
+                if first == origin
+                else 'lines are missing, damaged, or of release 3.0'
+            )
+        if problem and first < end and last > begin:
             yield first, last, problem
-        begin = max(begin, last)
-    if begin < end:
-        yield begin, end, 'the files have no checkpoint for this time'
+        reached = max(reached, last)
+    if reached < end:
+        yield reached, end, (
+            'a newer file is missing, or the next checkpoint is not written yet'
+            if periods
+            else 'its files are missing, or have no checkpoints for a period'
+        )
 
 
-def unknowns(chains, members, question, begin, end):
+def unknowns(chains, members, question, query):
     """The lines that say for which members and times a question stays open."""
     if not members:
         return ['the files have no checkpoints with hashes']
-    if begin >= end:
-        return ['the files have no checkpoints for this period yet']
-    periods = collections.defaultdict(list)
+    periods, origins = collections.defaultdict(list), {}
     for chain in chains:
-        for member, *period, problem in judge(checkpoints_of(chain), question):
+        checkpoints = checkpoints_of(chain)
+        for member, *period, problem in judge(checkpoints, question):
             periods[member].append((*period, problem or ''))
+        if (
+            is_origin(chain[0])
+            and checkpoints[:1]
+            and (first := checkpoints[0])
+        ):
+            origins.setdefault(first.member, first.until)
     lines = []
     for member, (name, joined, left) in members.items():
-        span = max(begin, joined), min(end, left)
+        begin, end = max(query.begin, joined), min(query.end, left)
         merged = []
-        for first, last, problem in gaps(periods[member], *span):
+        for first, last, problem in gaps(
+            periods[member], begin, end, origins.get(member)
+        ):
             if merged and merged[-1][1:] == (first, problem):
                 first = merged.pop()[0]
             merged.append((first, last, problem))
         lines += [
             '%s from %s to %s: %s'
-            % (name, max(first, span[0]), min(last, span[1]), problem)
+            % (name, max(first, begin), min(last, end), problem)
             for first, last, problem in merged
+            if begin < end
         ]
     return sorted(lines)
 
@@ -522,6 +562,8 @@ def print_table(tallies, labels, query):
     widths = [max(map(len, column)) for column in zip(*rows)]
     for row in rows:
         print('  '.join(map(str.ljust, row, widths)).rstrip())
+    if any(tally.counts['watches'] for tally in tallies.values()):
+        print(WATCHES_NOTE)
     print()
 
 
@@ -542,8 +584,8 @@ def answer(log, query):
     chains = log.link()
     checkpoints = [c for chain in chains for c in checkpoints_of(chain) if c]
     members = memberships(checkpoints)
-    begin, end = default_period(checkpoints, query)
-    tallies, events, notes = collections.defaultdict(Tally), [], []
+    tallies, events = collections.defaultdict(Tally), []
+    notes = silent_departures(checkpoints, members, query.end)
     for chain in chains:
         name, suppressed = name_of(chain, members), collections.Counter()
         for piece in chain:
@@ -565,11 +607,10 @@ def answer(log, query):
         print(json.dumps(event, separators=',:'))
     if tallies and not query.lists_events:
         print_table(tallies, log.labels, query)
-    lines, is_complete = [], not log.faults
-    if members and begin < end:
-        lines.append('period: from %s to %s' % (begin, end))
+    lines = ['period: from %s to %s' % (query.begin, query.end)]
+    is_complete = not log.faults
     for question in query.questions:
-        open_parts = unknowns(chains, members, question, begin, end)
+        open_parts = unknowns(chains, members, question, query)
         is_complete &= not open_parts
         lines.append(
             '%s: %s' % (question, verdict(tallies, question, not open_parts))
@@ -627,8 +668,8 @@ def parse_arguments():
                 sys.exit(print(HELP, end=''))
             case '-V' | '--version':
                 sys.exit(print('clav_audit @VERSION@'))
-    if query.prefix is None or not paths:
-        fail('--prefix and at least one file are required; try --help')
+    if None in (query.prefix, query.begin, query.end) or not paths:
+        fail('--prefix, --from, --to and a file are required; try --help')
     if query.begin >= query.end:
         fail('--from must be earlier than --to')
     return query, paths

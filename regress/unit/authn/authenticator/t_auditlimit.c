@@ -20,11 +20,13 @@
 static uint64_t nreported;
 static uint64_t nreported_permitted;
 static uint64_t nreports;
+static uint64_t ncommon_reports;
 
 static void
 on_report(Bytes client, uint64_t count, uint64_t npermitted)
 {
-	assert_true(client.len > 0 && count > 0);
+	assert_true(count > 0);
+	ncommon_reports += client.len == 0;
 	nreported_permitted += npermitted;
 	nreported += count;
 	nreports++;
@@ -35,7 +37,7 @@ reset(void **state)
 {
 	auditlimit_end();
 	auditlimit_begin(on_report);
-	nreported = nreported_permitted = nreports = 0;
+	nreported = nreported_permitted = nreports = ncommon_reports = 0;
 	return 0;
 }
 
@@ -102,6 +104,7 @@ test_many_clients(void **state)
 	assert_int_equal(nreported, 1);
 	auditlimit_end();
 	assert_int_equal(nreported, n + 2);
+	assert_int_equal(ncommon_reports, 0);
 }
 
 /* Add events of a user to a volume until one is refused.  Returns their size.
@@ -139,6 +142,25 @@ test_shares(void **state)
 	assert_int_equal(auditlimit_work(50 * HOUR_MS), -1);
 }
 
+/* Any number of addresses take one share, and give no user a new one. */
+static void
+test_many_addresses(void **state)
+{
+	const int64_t slack = AUDITLIMIT_BURST_BYTES + 6 * EVENT_BYTES;
+	int64_t free_bytes = 32 << 20;
+
+	(void) fill("a", &free_bytes, 1);
+	for (int network = 0; network < 20 * AUDITLIMIT_MAX_CLIENTS; network++)
+	{
+		auditlimit_set_space(free_bytes);
+		free_bytes -= admit(stranger(network), 1) * EVENT_BYTES;
+	}
+	assert_in_range(free_bytes, 7 << 20, 8 << 20);
+	assert_in_range(fill("a", &free_bytes, 1), 0, slack);
+	auditlimit_end();
+	assert_int_equal(ncommon_reports, 1);
+}
+
 /* The last eighth of a volume is shared out, but at most 4 GiB. */
 static void
 test_nearly_full(void **state)
@@ -159,6 +181,7 @@ main(void)
 		cmocka_unit_test_setup(test_flood, reset),
 		cmocka_unit_test_setup(test_many_clients, reset),
 		cmocka_unit_test_setup(test_shares, reset),
+		cmocka_unit_test_setup(test_many_addresses, reset),
 		cmocka_unit_test(test_nearly_full),
 	};
 

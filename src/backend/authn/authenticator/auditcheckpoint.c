@@ -59,6 +59,7 @@ static struct
 	int64_t round_due_ms;
 	uint64_t modules_hash;
 	uint64_t nchanges;
+	int64_t previous_start_ms; /* 0: it is unknown, or was another process's */
 	Mark since; /* the end of the last checkpoint that was kept */
 
 	/* the checkpoint in progress */
@@ -79,6 +80,9 @@ static void on_written(void *unused, ErrCode error);
 void
 auditcheckpoint_begin(void)
 {
+	/* a successor cannot know what was audited before it */
+	me.previous_start_ms = control_reports()->previous_start_ms;
+	control_reports()->previous_start_ms = 0;
 	me.modules_hash = hash_modules();
 	request_checkpoint("start");
 }
@@ -196,7 +200,6 @@ begin_checkpoint(int64_t now_ms)
 static void
 write_checkpoint(void)
 {
-	const ControlReports *reports = control_reports();
 	Buf text = {0};
 
 	buf_printf(&text, ",\"rpc\":\"Control/Checkpoint\",\"reason\":\"%s\"",
@@ -209,17 +212,18 @@ write_checkpoint(void)
 			   counter_get(COUNTER_AUDIT_LOST) - me.since.nlost);
 	if (me.has_begun_round)
 		buf_printf(&text, ",\"watches_repeat\":true");
-	auditqueue_put_time(&text, "started", reports->started_ms);
-	if (me.since.time_ms == 0 && me.nchanges == 0 &&
-		reports->previous_start_ms != 0)
-		auditqueue_put_time(&text, "previous_start",
-							reports->previous_start_ms);
+	auditqueue_put_time(&text, "started", control_reports()->started_ms);
+	if (me.since.time_ms == 0 && me.nchanges == 0 && me.previous_start_ms != 0)
+		auditqueue_put_time(&text, "previous_start", me.previous_start_ms);
 	me.phase = PHASE_WRITING;
 	auditqueue_note_checkpoint(buf_bytes(&text), on_written);
 	buf_free(&text);
 }
 
-/* Append this member's id, and the names of all members by their ids. */
+/*
+ * Append this member's id, and the names of all members by their ids.  The
+ * number of former members reveals one that no checkpoint has listed.
+ */
 static void
 put_members(Buf *out)
 {
@@ -238,7 +242,8 @@ put_members(Buf *out)
 							size_min(info.name.len, MEMBER_LABEL_BYTES)));
 		separator = ",";
 	}
-	buf_put_u8(out, '}');
+	buf_printf(out, "},\"removed_members\":%" PRIu64,
+			   v->removed_members.nitems);
 	store_unpin();
 }
 

@@ -8,10 +8,11 @@
  *
  * Other events do so only while a volume is nearly full, and only after their
  * client has used up its share, that is, has added as much as is still free.
- * So a client leaves about half of what it has found, however many clients
- * there are.  See doc/design/audit.md.
+ * So a client leaves about half of what it has found.  The refusals of all
+ * clients without a user then count as those of one client.  See
+ * doc/design/audit.md.
  *
- * No two clients ever share a bucket, because a flood by one would then hide
+ * Otherwise no two clients share a bucket, because a flood by one would hide
  * the other.  When there are too many clients, the one that has been quiet for
  * the longest time is forgotten, which can only add events.
  */
@@ -60,11 +61,13 @@ static int64_t shared_bytes;  /* see auditlimit_set_space() */
 static int64_t new_shares_ms; /* when all share_bytes return to 0 */
 
 static bool take(Bucket *bucket, size_t bytes, int64_t now_ms);
-static void renew_shares(void);
+static Bucket *use_share(Bytes client, int64_t now_ms);
+static bool has_share(const Bucket *bucket);
 static Bytes describe(const AuditClient *client);
 static Bytes network_text(HbaOrigin origin, char text[ADDRESS_TEXT_BYTES]);
 static void put_member(Buf *out, const char *name, Bytes text);
 static Bucket *use_bucket(Bytes client);
+static Bucket *choose_victim(void);
 static void report(Bucket *bucket);
 static void forget(Bucket *bucket);
 static int compare_buckets(const void *a, const void *b);
@@ -102,14 +105,29 @@ auditlimit_set_space(int64_t free_bytes)
 	shared_bytes = free_bytes;
 }
 
-/* Charge the event to the client's bucket for the audit. */
+/*
+ * Charge the event to the client's bucket for the audit.  Addresses are free,
+ * so the refusals of all clients without a user have one share together.  Once
+ * that is used up, they also have one bucket, which describes no client.
+ */
 bool
 auditlimit_admit(const AuditClient *client, size_t bytes, int64_t now_ms)
 {
-	if (take(use_bucket(describe(client)), bytes, now_ms))
-		return true;
-	counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
-	return false;
+	Bucket *common = shared_bytes >= 0 && client->user.len == 0 ?
+						 use_share(BYTES_LITERAL(""), now_ms) :
+						 NULL;
+	Bucket *bucket = common != NULL && !has_share(common) ?
+						 common :
+						 use_bucket(describe(client));
+
+	if (!take(bucket, bytes, now_ms))
+	{
+		counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
+		return false;
+	}
+	if (common != NULL)
+		common->share_bytes += bytes;
+	return true;
 }
 
 /*
@@ -124,14 +142,8 @@ auditlimit_admit_permitted(const AuditClient *client, size_t bytes,
 
 	if (likely(shared_bytes < 0) || nevents == 0)
 		return true;
-	if (now_ms >= new_shares_ms)
-	{
-		renew_shares();
-		new_shares_ms = now_ms + AUDITLIMIT_SHARE_MS;
-	}
-	bucket = use_bucket(describe(client));
-	if (bucket->share_bytes < (uint64_t) shared_bytes ||
-		take(bucket, bytes, now_ms))
+	bucket = use_share(describe(client), now_ms);
+	if (has_share(bucket) || take(bucket, bytes, now_ms))
 	{
 		bucket->share_bytes += bytes;
 		return true;
@@ -195,14 +207,27 @@ take(Bucket *bucket, size_t bytes, int64_t now_ms)
 	return true;
 }
 
-/* Forget what the clients have taken from a nearly full volume. */
-static void
-renew_shares(void)
+/* use_bucket() while a volume is nearly full.  Renews the shares when due. */
+static Bucket *
+use_share(Bytes client, int64_t now_ms)
 {
 	Bucket *bucket;
 
-	TAILQ_FOREACH (bucket, &buckets, link)
-		bucket->share_bytes = 0;
+	Assert(shared_bytes >= 0);
+	if (now_ms >= new_shares_ms)
+	{
+		TAILQ_FOREACH (bucket, &buckets, link)
+			bucket->share_bytes = 0;
+		new_shares_ms = now_ms + AUDITLIMIT_SHARE_MS;
+	}
+	return use_bucket(client);
+}
+
+/* Has the client added less to the nearly full volume than is still free? */
+static bool
+has_share(const Bucket *bucket)
+{
+	return bucket->share_bytes < (uint64_t) shared_bytes;
 }
 
 /* The key of a client's bucket.  It is valid until the next call. */
@@ -259,7 +284,7 @@ use_bucket(Bytes client)
 	else
 	{
 		if (nbuckets == AUDITLIMIT_MAX_CLIENTS)
-			forget(TAILQ_FIRST(&buckets));
+			forget(choose_victim());
 		bucket = xcalloc(1, sizeof(*bucket) + client.len);
 		bucket->client =
 			bytes_make(memcpy(bucket + 1, client.data, client.len), client.len);
@@ -269,6 +294,22 @@ use_bucket(Bytes client)
 	}
 	TAILQ_INSERT_TAIL(&buckets, bucket, link);
 	return bucket;
+}
+
+/*
+ * The bucket to forget for a new one: the least recently used, but if possible
+ * not one whose client would get a new share.  Never the most recently used.
+ */
+static Bucket *
+choose_victim(void)
+{
+	for (Bucket *bucket = TAILQ_FIRST(&buckets);
+		 TAILQ_NEXT(bucket, link) != NULL; bucket = TAILQ_NEXT(bucket, link))
+	{
+		if (bucket->share_bytes == 0)
+			return bucket;
+	}
+	return TAILQ_FIRST(&buckets);
 }
 
 /* Report and reset the bucket's count, unless it is zero. */

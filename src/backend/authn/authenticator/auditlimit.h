@@ -28,7 +28,8 @@ typedef struct AuditClient
 /*
  * So many events of a client were suppressed since its last report, and
  * npermitted of them were not refusals.  The client is described by members of
- * a JSON object, each after a comma.  The function must not call this module.
+ * a JSON object, each after a comma.  The text is empty for all clients without
+ * a user together.  The function must not call this module.
  */
 typedef void (*AuditLimitReportFn)(Bytes client, uint64_t count,
 								   uint64_t npermitted);

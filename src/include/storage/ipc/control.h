@@ -217,7 +217,8 @@ typedef struct ControlReports
 	_Atomic MasterKeyState master_key; /* by the admin worker */
 	/*
 	 * by the postmaster, before any fork: DataDirStarts of datadir_lock().
-	 * After a crash, the previous start is 0.
+	 * After a crash the previous start is 0, and the first authenticator resets
+	 * it.
 	 */
 	int64_t started_ms;
 	int64_t previous_start_ms;
