@@ -9,7 +9,6 @@ LONG=1, all kinds are tried in both modes.
 import itertools
 import os
 import shutil
-import subprocess
 
 import claviger
 from claviger import wait_until
@@ -53,10 +52,7 @@ def mount(member):
     """Give the member's audit log a volume of its own."""
     directory = member.dir + '/volume'
     os.mkdir(directory)
-    subprocess.run(
-        ['mount', '-t', 'tmpfs', '-o', 'size=32m', 'claviger-test', directory],
-        check=True,
-    )
+    volumes.mount_tmpfs(directory, 32)
     member.audit_path = directory + '/audit'
     member.args += ['--modules=audit_log chain=on file=' + member.audit_path]
 
@@ -66,10 +62,7 @@ def free_bytes(member):
 
 
 def leave_free(member, nbytes):
-    with open(member.dir + '/volume/filler', 'wb') as file:
-        os.posix_fallocate(
-            file.fileno(), 0, max(1, free_bytes(member) - nbytes)
-        )
+    volumes.leave_free(member.dir + '/volume', nbytes)
 
 
 def wait_nearly_full(member, is_so):

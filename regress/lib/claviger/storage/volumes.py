@@ -5,6 +5,7 @@ import contextlib
 import glob
 import itertools
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -35,6 +36,20 @@ def enter_namespace(tap):
     )
 
 
+def mount_tmpfs(path, megabytes):
+    size = 'size=%dm' % megabytes
+    subprocess.run(
+        ['mount', '-t', 'tmpfs', '-o', size, 'claviger-test', path], check=True
+    )
+
+
+def leave_free(directory, nbytes):
+    """Resize the file "filler" so that the volume has this much free space."""
+    with open(directory + '/filler', 'wb') as file:
+        excess = shutil.disk_usage(directory).free - nbytes
+        os.posix_fallocate(file.fileno(), 0, max(1, excess))
+
+
 @contextlib.contextmanager
 def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
     """Put the data directory, or one of its subdirectories, on a new file
@@ -51,18 +66,7 @@ def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
     os.rename(path, member.dir + '/moved')
     os.mkdir(path)
     if kind == 'tmpfs':
-        subprocess.run(
-            [
-                'mount',
-                '-t',
-                'tmpfs',
-                '-o',
-                'size=%dm' % megabytes,
-                'claviger-test',
-                path,
-            ],
-            check=True,
-        )
+        mount_tmpfs(path, megabytes)
     else:
         with open(image, 'wb') as file:
             file.truncate(megabytes * MIB)
