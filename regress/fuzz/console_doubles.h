@@ -226,6 +226,12 @@ connauth_get(int slot, uint64_t generation, ConnectionAuth *auth)
 	return false;
 }
 
+Identity
+connauth_own_identity(void)
+{
+	return (Identity) {.kind = IDENTITY_NONE};
+}
+
 /* fuzz_usage.c covers the record of use. */
 void
 usagereport_note(const StoreVersion *v, const Identity *identity,

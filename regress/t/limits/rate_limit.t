@@ -357,6 +357,16 @@ def test_issuers():
         (True, False),
         'one statement limits a person with a qualified name',
     )
+    for rpc in 'KV/Put', 'KV/Range':
+        # only a module can check this token, which the member has never seen
+        token = SSO.token('bob', 'dev', jti=rpc)
+        connection, before = Connection(FIRST.port), metric(FIRST, DELAYED)
+        Call(connection, rpc, token, key=b'/dev/k')
+        TAP.ok(
+            wait_until(lambda: metric(FIRST, DELAYED) > before),
+            'the first call of a connection waits too: ' + rpc,
+        )
+        connection.close()
     TAP.contains(
         refusal_of('ALTER USER "sso:bbo" RATE LIMIT 5'),
         'Check the spelling',

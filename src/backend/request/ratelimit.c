@@ -30,6 +30,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authbarrier.h"
 #include "authstore/authstore.h"
 #include "request/handler.h"
 #include "request/ratelimit.h"
@@ -85,6 +86,12 @@ ratelimit_run(Request *req, ReqEventFn restart)
 	const uint64_t rate = limit_of(req);
 
 	Assert(req->rpc->kind != RPC_BIDI && req->rate_limit.queue == NULL);
+	/* the handler could find the user after a read barrier, which is too late
+	 */
+	if (unlikely(req->auth.identity_error != ERR_NONE) &&
+		req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
+		return request_fail(req,
+							authbarrier_refusal(req, req->auth.identity_error));
 	if (likely(rate == 0))
 		req->rate_limit.is_admitted = true;
 	if (req->rate_limit.is_admitted)

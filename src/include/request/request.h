@@ -343,7 +343,8 @@ typedef struct ReqTimer
 	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 
-/* Owner: request/ratelimit.c.  All zeros unless the user has a rate limit. */
+/* Owner: request/ratelimit.c.  The state of a call under its user's rate limit.
+ */
 typedef struct ReqRateLimit
 {
 	size_t message_bytes; /* of the request, as protobuf */
