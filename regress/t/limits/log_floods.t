@@ -173,7 +173,8 @@ def test_logins():
 
     class HangUp(socketserver.BaseRequestHandler):
         def handle(self):
-            time.sleep(0.005)
+            slow_at = time.monotonic() + 0.005
+            claviger.wait_until(lambda: time.monotonic() > slow_at)
 
     service = socketserver.TCPServer(('127.0.0.1', 0), HangUp)
     threading.Thread(target=service.serve_forever, daemon=True).start()

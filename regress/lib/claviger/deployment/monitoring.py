@@ -30,9 +30,9 @@ QUOTA = 2000000
 
 
 def start_cluster(size):
-    """With certificates, a revocation list, archives, encryption,
-    authentication and a storage limit.  cluster.eve is the token of a plain
-    user."""
+    """With certificates, a revocation list, archives, encryption, an audit
+    log, authentication and a storage limit.  cluster.eve is the token of a
+    plain user."""
     cluster = Cluster(
         size,
         ['--quota-backend-bytes=%d' % QUOTA, '--metrics=extensive'],
@@ -56,6 +56,7 @@ def start_cluster(size):
         member.args += [
             '--archive-directory=' + member.archive,
             '--archive-timeout=1s',
+            '--modules=audit_log only=auth file=%s/audit' % member.dir,
             '--hba-file=' + rules,
             '--encryption-key-file=%s/master.key' % files,
             '--listen-client-urls=%s,https://127.0.0.1:%d'
