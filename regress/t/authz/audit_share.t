@@ -112,6 +112,7 @@ def flood(name, is_required):
 
 
 def test_floods(names, is_required):
+    """Returns the time before the last flood."""
     claviger.reload_settings(server, audit_required=str(is_required).lower())
     for name in FLOODS if claviger.LONG else names:
         # a new shortage, in which all shares begin at 0
@@ -121,6 +122,9 @@ def test_floods(names, is_required):
         server.login('root', 'root')
         wait_until(lambda: os.path.exists(server.audit_path))
         os.unlink(server.audit_path + '.1')
+        # the first checkpoint of a file without its predecessor does not count
+        audit.take_checkpoints(server)
+        began = audit.take_checkpoints(server)
         leave_free(server, FREE_BYTES)
         wait_nearly_full(server, 1)
         flood(name, is_required)
@@ -136,9 +140,10 @@ def test_floods(names, is_required):
             name + ': another user is served and recorded, and root is told',
             free_bytes(server),
         )
+    return began
 
 
-def test_recovery():
+def test_recovery(began):
     """With audit_required, after the last flood."""
     user = 'statements' + PADDING
     reports = server.audit_events(rpc='Control/Suppressed', user=user)
@@ -155,13 +160,16 @@ def test_recovery():
     status, text = claviger.tool(
         'clav_audit',
         '-p/other/',
-        '--from=2001-01-01',
+        '--from=' + began,
         '--to',
         end,
         server.audit_path,
     )
     TAP.ok(
-        status == 1 and 'nobody' not in text and 'suppressed: ' in text,
+        status == 1
+        and 'nobody' not in text
+        and 'suppressed: ' in text
+        and 'events were lost or suppressed' in text,
         'clav_audit does not say "nobody" for the time of a flood',
         text,
     )
@@ -245,7 +253,6 @@ for name in FLOODS:
         server.call('Auth/UserGrantRole', user=name + PADDING, role=role)
 server.call('Auth/AuthEnable')
 test_floods(['leases', 'empty transactions', 'logins'], is_required=False)
-test_floods(['puts', 'watches', 'statements'], is_required=True)
-test_recovery()
+test_recovery(test_floods(['puts', 'watches', 'statements'], is_required=True))
 test_states()
 TAP.done()

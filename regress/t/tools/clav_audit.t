@@ -372,6 +372,32 @@ def test_runbook():
     )
 
 
+def test_lagging_membership():
+    """A follower writes checkpoints without ever having heard of a member."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    mark()
+    held = follower.points.arm(*claviger.HOLD)
+    added = leader.call(
+        'Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1'], isLearner=True
+    ).member.ID
+    times = [
+        audit.take_checkpoints(each)
+        for each in [follower] * 2 + [leader] + [follower] * 3
+    ]
+    leader.call('Cluster/MemberRemove', ID=added)
+    mark()
+    TAP.equal(
+        [
+            '%x from' % added in Answer(*period).text
+            for period in (times[:2], times[-2:])
+        ],
+        [True, True],
+        'a lagging member does not shorten the life of another',
+    )
+    follower.points.disarm(held)
+    cluster.wait_applied()
+
+
 def test_members():
     """A member that has left is not needed for later periods."""
     begin = mark()
@@ -449,6 +475,7 @@ test_lagging_revocation()
 test_watch()
 test_interruptions()
 test_runbook()
+test_lagging_membership()
 test_members()
 if claviger.LONG:
     test_previous_release()

@@ -449,21 +449,35 @@ def problem_between(before, after, question, round_began):
 
 def memberships(checkpoints):
     """For each member's id, its name and the time in which it may have served:
-    from the last checkpoint that does not list it yet to the first that no
-    longer does.  A member that is cut off continues to list itself."""
+    from before a checkpoint lists it until one no longer does.
+
+    A member that is cut off continues to list itself, and does not list a new
+    one.  So a change counts only when it shows in one member's checkpoints.
+    """
     ordered = sorted(
         (each for each in checkpoints if each.members), key=lambda c: c.until
     )
     times = [EARLIEST, *(each.until for each in ordered), LATEST]
     found = {each.member: ('', EARLIEST, LATEST) for each in checkpoints}
-    first = {}
+    begins, removals, latest = {}, {}, {}
     for i, checkpoint in enumerate(ordered):
+        before = latest.get(checkpoint.member, checkpoint)
+        latest[checkpoint.member] = checkpoint
+        listed, known = dict(checkpoint.members), dict(before.members)
         for member, name in checkpoint.members:
-            begin = first.setdefault(member, times[i])
+            begins.setdefault(member, times[i])
+            if member not in known and before.reason != 'stop':
+                begins[member] = min(begins[member], before.until)
             name = name or found.get(member, [''])[0]
-            found[member] = name, begin, times[i + 2]
+            found[member] = name, begins[member], times[i + 2]
+        for member in known.keys() - listed.keys():
+            removals.setdefault(member, checkpoint.until)
     return {
-        member: (shown(name or member), begin, end)
+        member: (
+            shown(name or member),
+            begin,
+            max(end, removals.get(member, end)),
+        )
         for member, (name, begin, end) in found.items()
     }
 

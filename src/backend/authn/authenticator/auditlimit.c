@@ -239,11 +239,12 @@ describe(const AuditClient *client)
 
 	text.len = 0;
 	put_member(&text, "user", client->user);
-	if (text.len > 0)
-		return buf_bytes(&text);
-	put_member(&text, "address", network_text(client->origin, address));
-	put_member(&text, "certificate_serial",
-			   bytes_from_cstr(client->origin.certificate.serial));
+	if (text.len == 0)
+	{
+		put_member(&text, "address", network_text(client->origin, address));
+		put_member(&text, "certificate_serial",
+				   bytes_from_cstr(client->origin.certificate.serial));
+	}
 	put_member(&text, "name", client->login_name);
 	return buf_bytes(&text);
 }

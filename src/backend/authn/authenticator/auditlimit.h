@@ -20,7 +20,7 @@
 /* A client must not be able to choose any of these parts freely. */
 typedef struct AuditClient
 {
-	Bytes user;		  /* verified; if it is not empty, the rest is ignored */
+	Bytes user;		  /* verified; if it is not empty, the origin is ignored */
 	HbaOrigin origin; /* the address and the certificate's serial number */
 	Bytes login_name; /* of a failed login, from usage_loggable_name() */
 } AuditClient;
