@@ -123,8 +123,7 @@ def test_floods(names, is_required):
         wait_until(lambda: os.path.exists(server.audit_path))
         os.unlink(server.audit_path + '.1')
         # the first checkpoint of a file without its predecessor does not count
-        audit.take_checkpoints(server)
-        began = audit.take_checkpoints(server)
+        *_, began = (audit.take_checkpoints(server) for _ in range(3))
         leave_free(server, FREE_BYTES)
         wait_nearly_full(server, 1)
         flood(name, is_required)
@@ -151,10 +150,15 @@ def test_recovery(began):
         reports and reports[0]['permitted'] > 0,
         'the log names the user whose events were suppressed',
     )
+    before = suppressed()
+    while suppressed() == before:
+        burst(user, None, 'Auth/Authenticate', dict(name=user, password='no'))
     TAP.ok(
         wait_until(lambda: NO_SHARE in burst(user, None, *FLOODS['logins']))
-        and server.audit_events(name=user, decision='denied', error=NO_SHARE),
-        'a right password that is refused for lack of a share is recorded',
+        and wait_until(
+            lambda: len(server.audit_events(name=user, error=NO_SHARE)) >= 20
+        ),
+        'wrong guesses do not hide a right password that is refused',
     )
     end = audit.take_checkpoints(server)
     status, text = claviger.tool(

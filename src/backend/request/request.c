@@ -161,8 +161,8 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 ReqResult
 request_read_barrier(Request *req, ReqReadFn on_read)
 {
-	if (atomic_load(&raftstatus_get()->reads_are_local) &&
-		req->auth_barrier.state == AUTHBARRIER_SETTLED)
+	if (req->auth_barrier.state == AUTHBARRIER_SETTLED &&
+		(!authbarrier_may_lag() || req->auth.identity_error != ERR_NONE))
 		return on_read(req);
 	return request_worker_barrier(req, on_read);
 }

@@ -53,8 +53,9 @@ extern ReqResult request_propose(Request *req, LogOp *op,
 
 /*
  * Call on_read when the published version is recent enough for a linearizable
- * read; at once if this member knows that it is.  If the raft worker reports an
- * error, the request fails and on_read is not called.
+ * read; at once if this member knows that it is, or if the token is invalid
+ * even after an auth barrier.  If the raft worker reports an error, the request
+ * fails and on_read is not called.
  */
 extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
 /*

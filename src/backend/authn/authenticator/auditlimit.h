@@ -22,7 +22,7 @@ typedef struct AuditClient
 {
 	Bytes user;		  /* verified; if it is not empty, the origin is ignored */
 	HbaOrigin origin; /* the address and the certificate's serial number */
-	Bytes login_name; /* of a failed login, from usage_loggable_name() */
+	Bytes login_name; /* of a refused login, from usage_loggable_name() */
 } AuditClient;
 
 /*
