@@ -201,7 +201,7 @@ test_users(void **state)
 	become("root");
 	assert_rows(
 		"SELECT * FROM users",
-		"alice|{app}|f|t|2|-|-|-|-|t|f|-|f|-|-|t|f|{app}|{}|- bob|{clav_status}|f|t|3|-|-|-|-|t|f|-|f|-|-|t|f|{clav_status}|{}|- root|{root}|t|t|13|-|-|-|-|t|f|-|f|-|-|t|f|{root}|{}|-");
+		"alice|{app}|f|t|2|-|-|-|-|t|f|-|f|-|-|t|f|{app}|{}|-|- bob|{clav_status}|f|t|3|-|-|-|-|t|f|-|f|-|-|t|f|{clav_status}|{}|-|- root|{root}|t|t|13|-|-|-|-|t|f|-|f|-|-|t|f|{root}|{}|-|-");
 	assert_rows("SELECT username FROM memberships WHERE role = 'app'", "alice");
 	assert_rows("SELECT role, access, keys FROM permissions",
 				"app|READ|PREFIX '/a/' app|READWRITE|KEY 'it''s' "
@@ -327,7 +327,7 @@ test_leases(void **state)
 	store_publish();
 	assert_rows(
 		"SELECT * FROM leases",
-		"17|0000000000000011|60|-|2|-|- -1|ffffffffffffffff|100|-|1|-|-");
+		"17|0000000000000011|60|-|2|-|- -1|-000000000000001|100|-|1|-|-");
 	assert_rows("SELECT ttl FROM leases WHERE id = -1", "100");
 	assert_rows("SELECT ttl FROM leases WHERE id = 18", "");
 	assert_rows(
