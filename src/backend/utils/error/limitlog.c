@@ -120,7 +120,8 @@ limitlog_report_error(ErrCode error)
 bool
 limitlog_admit(LogLevel level, const char *client, const char *cause)
 {
-	if (state == NULL)
+	/* debug messages are not bounded either */
+	if (state == NULL || elog_level() == LOG_LEVEL_DEBUG)
 		return true;
 	if (level >= elog_level() &&
 		claim_cause(
