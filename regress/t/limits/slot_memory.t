@@ -25,11 +25,13 @@ def control_area_kb():
     process has touched them."""
     path = '/proc/%d/' % server.process.pid
     with open(path + 'maps') as maps:
-        return sum(
-            os.stat(path + 'map_files/' + line.split()[0]).st_blocks // 2
+        files = [
+            os.stat(path + 'map_files/' + line.split()[0])
             for line in maps
             if '/dev/zero' in line
-        )
+        ]
+    # the published texts divide the area's file into two mappings
+    return sum({file.st_ino: file.st_blocks // 2 for file in files}.values())
 
 
 def connect_and_leave(work, certificate='small'):
