@@ -8,7 +8,6 @@
 /* system */
 #include <setjmp.h>
 #include <stdarg.h>
-#include <unistd.h>
 #include <cmocka.h>
 
 /* lib and utils */
@@ -16,6 +15,8 @@
 
 /* this layer and below */
 #include "net/tls/expiry.h"
+
+#include "log_capture.h"
 
 #define DAY 86400
 #define NOW (20000 * (int64_t) DAY) /* 2024-10-04 */
@@ -26,18 +27,9 @@ static char text[4096];
 static const char *
 warned(CertExpiry *validity, int64_t now_s)
 {
-	int fds[2];
-	ssize_t n;
-
-	assert_int_equal(pipe(fds), 0);
-	elog_set_fd(fds[1]);
+	log_capture_begin();
 	expiry_warn(validity, now_s);
-	elog_set_fd(STDERR_FILENO);
-	close(fds[1]);
-	n = read(fds[0], text, sizeof(text) - 1);
-	text[n > 0 ? n : 0] = '\0';
-	close(fds[0]);
-	return text;
+	return log_capture_end(text, sizeof(text));
 }
 
 static ValidityDate

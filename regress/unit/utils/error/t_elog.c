@@ -19,24 +19,17 @@
 #include "utils/elog.h"
 #include "utils/errcodes.h"
 
+#include "log_capture.h"
+
 static char text[16384];
 
 /* What is logged by fn, read back from a pipe. */
 static const char *
 logged(void (*fn)(void))
 {
-	int fds[2];
-	ssize_t n;
-
-	assert_int_equal(pipe(fds), 0);
-	elog_set_fd(fds[1]);
+	log_capture_begin();
 	fn();
-	elog_set_fd(STDERR_FILENO);
-	close(fds[1]);
-	n = read(fds[0], text, sizeof(text) - 1);
-	text[n > 0 ? n : 0] = '\0';
-	close(fds[0]);
-	return text;
+	return log_capture_end(text, sizeof(text));
 }
 
 static void

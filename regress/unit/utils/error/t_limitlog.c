@@ -4,9 +4,6 @@
  */
 #include "server.h"
 
-/* system */
-#include <unistd.h>
-
 /* libraries */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +11,8 @@
 
 /* lib and utils */
 #include "utils/limitlog.h"
+
+#include "log_capture.h"
 
 #define LINES_PER_CAUSE 10
 
@@ -24,18 +23,10 @@ static const char *
 flushed(void)
 {
 	static char text[32768];
-	int fds[2];
-	ssize_t n;
 
-	assert_int_equal(pipe(fds), 0);
-	elog_set_fd(fds[1]);
+	log_capture_begin();
 	limitlog_flush();
-	elog_set_fd(STDERR_FILENO);
-	close(fds[1]);
-	n = read(fds[0], text, sizeof(text) - 1);
-	text[n > 0 ? n : 0] = '\0';
-	close(fds[0]);
-	return text;
+	return log_capture_end(text, sizeof(text));
 }
 
 static void
