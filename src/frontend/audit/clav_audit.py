@@ -581,7 +581,7 @@ def print_table(tallies, labels, query):
     print()
 
 
-def verdict(tallies, question, is_complete):
+def summary(tallies, question, is_complete):
     """The users who are known to have read, or changed, in a few words."""
     n = sum(
         any(tally.counts[column] for column in COLUMNS[question])
@@ -627,7 +627,7 @@ def answer(log, query):
         open_parts = unknowns(chains, members, question, query)
         is_complete &= not open_parts
         lines.append(
-            '%s: %s' % (question, verdict(tallies, question, not open_parts))
+            '%s: %s' % (question, summary(tallies, question, not open_parts))
         )
         lines += ['  ' + line for line in open_parts]
     lines += notes + ['damaged: ' + fault for fault in log.faults]
