@@ -1,4 +1,4 @@
-# Three members on one machine, for a trial, with TLS and authentication.  See doc/container.md.
+# Three members on one machine, for a trial, with TLS and authentication.  See doc/administration/container.md.
 name: claviger
 
 x-container: &container

@@ -3,8 +3,8 @@
  *    A module to begin with: guests with one common password.
  *
  * A user whose name begins with "guest-" may log in with the password in a
- * file.  A guest gets the role that the setting `role` names.  doc/extending.md
- * explains this file.
+ * file.  A guest gets the role that the setting `role` names.
+ * doc/internals/extending.md explains this file.
  */
 #include <stdio.h>
 #include <string.h>

@@ -2,7 +2,8 @@
  * fuzz_logdump.c
  *    The lines of clav_logdump for arbitrary entries: they are printable ASCII,
  *    the JSON form is valid, and no hash of a password or token shows in them.
- *    Only a revoked token is named by its fingerprint (doc/inspecting.md).
+ *    Only a revoked token is named by its fingerprint
+ *    (doc/reference/inspecting.md).
  */
 #include "server.h"
 

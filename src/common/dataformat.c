@@ -36,7 +36,8 @@ void
 dataformat_require(uint64_t format, const char *owner)
 {
 	if (!dataformat_is_supported(format))
-		elog_fatal_hint(NULL, "See \"Messages\" in doc/upgrade.md.",
+		elog_fatal_hint(NULL,
+						"See \"Messages\" in doc/administration/upgrade.md.",
 						"%s has format %" PRIu64 ", which is %s", owner, format,
 						dataformat_problem(format));
 }

@@ -11,8 +11,8 @@
  *
  * libjwt lets the token choose the algorithm, and is lax about base64 and JSON.
  * So it gets only authentic tokens that have passed the strict checks in this
- * file, and only keys that this file has encoded.  doc/design/jwt.md lists its
- * traps.
+ * file, and only keys that this file has encoded.  doc/internals/design/jwt.md
+ * lists its traps.
  *
  * Each function leaves OpenSSL's error queue empty, because TLS code in the
  * same thread would take an old entry for its own error.

@@ -2,7 +2,7 @@
  * logop_cost.c
  *    Estimates how many bytes an operation adds to the store.
  *
- * The estimate is etcd's (doc/reference/etcd-data.md 8).  While the alarm
+ * The estimate is etcd's (doc/internals/etcd-data.md 8).  While the alarm
  * NOSPACE is on, apply refuses operations with a cost.  So the estimate depends
  * on the operation alone, and every member gets the same result.
  */

@@ -45,7 +45,7 @@ PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	python3-psycopg python3-asyncpg libdbd-pg-perl libpostgresql-jdbc-java
 	default-jdk-headless haproxy"
 
-# Where the tarball's libraries and its etcdctl come from (doc/design/tarball.md).
+# Where the tarball's libraries and its etcdctl come from (doc/internals/design/tarball.md).
 SUITES_LIBRARIES="bookworm bookworm-security bookworm-backports"
 SUITES_ETCDCTL="trixie trixie-security"
 
@@ -138,7 +138,8 @@ have_package() {
 }
 
 # Is $1 a version of Debian's package of libraft 0.22.1?  The 0.15 of bookworm is another
-# library under the same name, and loses entries (doc/design/libraries.md).
+# library under the same name, and loses entries
+# (doc/internals/design/libraries.md).
 is_our_libraft() {
 	[ "${1%%-*}" = 0.22.1 ]
 }

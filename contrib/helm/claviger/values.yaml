@@ -1,4 +1,5 @@
-# doc/kubernetes.md explains these values and the tasks that use them.
+# doc/administration/kubernetes.md explains these values and the tasks that use
+# them.
 
 # Replace the chart's name, or the whole beginning of the objects' names (NAME below).
 # Never change them later: the release would start a new, empty cluster.
@@ -22,7 +23,7 @@ image:
 # The number of members.  To change it later, add or remove the member first.
 replicas: 3
 
-# Settings of the server (doc/settings.md), with underscores.  They override those of the chart.
+# Settings of the server (doc/reference/settings.md), with underscores.  They override those of the chart.
 settings:
   # With the memory below, an application with up to 70 connections stays within its share when
   # the store is full.  For 200 connections, use 2Gi of memory or a quota of 128MiB.
@@ -32,7 +33,7 @@ settings:
   # Reads of keys are not audited, unless you append prefixes such as reads=/pay/,/hr/.
   modules: auth_delay; audit_log stdout=on chain=on only=logins,denied,auth,writes,snapshots
 
-# HBA rules (doc/hba.md).  The chart's jobs log in as root and as backup with certificates.
+# HBA rules (doc/access/hba.md).  The chart's jobs log in as root and as backup with certificates.
 hba: |
   hostssl  all  all  password  clientcert=sufficient
 # Rules that precede the one of serviceAccountLogin, and so can also reject service accounts.
@@ -43,8 +44,8 @@ ident: ""
 # Further files for /etc/claviger/config, by name, such as the CA certificate of a token issuer.
 files: {}
 
-# Users and roles, as "clavsql apply" takes them (doc/least-privilege.md).
-# Each install and upgrade applies them.
+# Users and roles, as "clavsql apply" takes them
+# (doc/access/least-privilege.md).  Each install and upgrade applies them.
 permissions: ""
 
 tls:
@@ -63,7 +64,7 @@ tls:
   issuerRef: {}
 
 encryption:
-  # Encrypt data and snapshots with the key master.key of this secret (doc/encryption.md).
+  # Encrypt data and snapshots with the key master.key of this secret (doc/administration/encryption.md).
   existingSecret: ""
   # The secret also contains recovery.pub.
   hasRecoveryKey: true
@@ -155,11 +156,12 @@ serviceAccount:
 clusterDomain: cluster.local
 
 persistence:
-  # At least four times the quota, plus 256 MiB (doc/sizing.md).
+  # At least four times the quota, plus 256 MiB
+  # (doc/administration/capacity.md).
   size: 8Gi
   storageClass: ""
 
-# The server divides its memory limit between data and connections (doc/sizing.md).
+# The server divides its memory limit between data and connections (doc/administration/capacity.md).
 resources:
   requests: {cpu: 250m, memory: 1Gi}
   limits: {memory: 1Gi}

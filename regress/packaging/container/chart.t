@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The commands of doc/kubernetes.md, on a real kubelet (node.py)."""
+"""The commands of doc/administration/kubernetes.md, on a real kubelet
+(node.py)."""
 import json
 import re
 
@@ -215,7 +216,8 @@ def test_breaking_permissions():
     )[1]
     run(
         re.search(
-            r'`(kubectl .* --plan ID .*?)`', document.read('kubernetes.md')
+            r'`(kubectl .* --plan ID .*?)`',
+            document.read('administration/kubernetes.md'),
         )[1].replace('ID', plan)
         + '\n'
         + upgrade
@@ -272,7 +274,7 @@ def test_encryption():
     run(
         re.search(
             r'^\(umask 077; openssl rand -hex 32 >master.key.*?(?=^```)',
-            document.read('encryption.md'),
+            document.read('administration/encryption.md'),
             re.M | re.S,
         )[0]
     )

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The commands of doc/container.md, with podman and Docker's compose."""
+"""The commands of doc/administration/container.md, with podman and Docker's
+compose."""
 
 import claviger
 from claviger.deployment import document
@@ -23,7 +24,7 @@ SHELL = document.Shell(
     no_proxy='*',
     NO_PROXY='*',
 )
-RUN, INSIDE = blocks('container.md', 'One server')
+RUN, INSIDE = blocks('administration/container.md', 'One server')
 
 
 def soon(commands):
@@ -127,7 +128,7 @@ def test_server(options):
 
 def test_compose():
     up, inside, outside, down = blocks(
-        'container.md', 'Three members for a trial'
+        'administration/container.md', 'Three members for a trial'
     )
     SHELL.run(
         'mkdir contrib; cp -r %s/contrib/container contrib; podman system service -t 0 $DOCKER_HOST >service.log 2>&1 &'

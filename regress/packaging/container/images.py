@@ -43,7 +43,7 @@ def build():
                 . src/tools/packages.sh
                 bootstrap_debian - --format=tar | podman import - localhost/debian
             fi
-            {document.blocks('container.md', 'Build the image')[0].replace(' -t ', ' --network host --build-arg BASE=localhost/debian -t ')}
+            {document.blocks('administration/container.md', 'Build the image')[0].replace(' -t ', ' --network host --build-arg BASE=localhost/debian -t ')}
             podman save claviger >{ARCHIVE}.new
             mv {ARCHIVE}.new {ARCHIVE}'''
         )

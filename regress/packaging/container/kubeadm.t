@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The patch of doc/kubernetes.md, applied by kubeadm and run as a static pod by
-a kubelet without a control plane."""
+"""The patch of doc/administration/kubernetes.md, applied by kubeadm and run as
+a static pod by a kubelet without a control plane."""
 import json
 import re
 
@@ -18,7 +18,9 @@ if not images.IS_INSIDE:
 TAP = claviger.Tap()
 MACHINE = node.Machine()
 SHELL = MACHINE.shell
-PATCH, REGENERATE = document.blocks('kubernetes.md', 'With kubeadm')
+PATCH, REGENERATE = document.blocks(
+    'administration/kubernetes.md', 'With kubeadm'
+)
 PKI = '/etc/kubernetes/pki'
 CLIENT = f'etcdctl --cacert {PKI}/etcd/ca.crt --cert {PKI}/apiserver-etcd-client.crt --key {PKI}/apiserver-etcd-client.key '
 LOGS = 'cat /var/log/pods/kube-system_etcd*/etcd/*.log'

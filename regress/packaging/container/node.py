@@ -184,10 +184,10 @@ class Node(Machine):
     def _start_control_plane(self):
         document.start_with_certificates(self.shell)
         certificate, flags = document.blocks(
-            'kubernetes.md', 'The store of kube-apiserver'
+            'administration/kubernetes.md', 'The store of kube-apiserver'
         )
         self.shell.run(
-            document.blocks('recipes.md', 'Kubernetes')[0]
+            document.blocks('access/authorization.md', 'Kubernetes')[0]
             + certificate
             + f'''
             issue ca api serverAuth IP:{ADDRESS},DNS:kubernetes.default.svc

@@ -36,7 +36,7 @@ CLIENT = 'etcdctl --endpoints https://claviger.kv.svc:2379 --cacert ca.crt '
 
 
 def blocks(heading):
-    return document.blocks('kubernetes.md', heading)
+    return document.blocks('administration/kubernetes.md', heading)
 
 
 def run(commands, stdin=''):

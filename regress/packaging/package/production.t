@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: alone
-"""The commands of doc/production.md and doc/migration.md, on five Debian
-systems with systemd and ssh.
+"""The commands of doc/production.md and doc/administration/migration.md, on
+five Debian systems with systemd and ssh.
 
 The new cluster takes over from an etcd of three members, which run on the
 administrator's system, and hands back to it.
@@ -35,11 +35,16 @@ LOOPS = ''.join(
     )
 )
 INSTALL_PACKAGES = document.blocks('production.md', '1. Install')[1]
-ADOPT = ' ' + document.blocks('migration.md', '1. Set up the new cluster')[0]
+ADOPT = (
+    ' '
+    + document.blocks(
+        'administration/migration.md', '1. Set up the new cluster'
+    )[0]
+)
 WAY_IN, WAY_BACK = (
     re.findall(
         r'(?ms)^```sh\n(.*?)^```',
-        document.read('migration.md')
+        document.read('administration/migration.md')
         .split('\n## %s\n' % title)[1]
         .split('\n## ')[0],
     )
@@ -49,9 +54,9 @@ COPY_CONFIG, FOLLOW, REHEARSE, SWITCH = WAY_IN
 EXPORT_CRL, MAKE_SCRIPT, REHEARSE_BACK, SWITCH_BACK, RESTORE_ETCD = WAY_BACK
 TO = re.search(r'(?m)^TO=.*\n', FOLLOW)[0]
 # the first etcd lacks the last line of the manual's flags
-*TLS_FLAGS, LAST_FLAGS = document.blocks('migration.md', '1. Prepare etcd')[
-    0
-].splitlines()
+*TLS_FLAGS, LAST_FLAGS = document.blocks(
+    'administration/migration.md', '1. Prepare etcd'
+)[0].splitlines()
 AT_ETCD = '''cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=/etc/etcd/ca.crt
     export ETCDCTL_CERT=host.crt ETCDCTL_KEY=host.key\n'''
 AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
@@ -451,7 +456,7 @@ with hosts() as systems:
         ssh kv2 systemctl stop claviger; mkdir -m 700 backups; ssh kv2 tar -C /var/backups/claviger -c . | tar -C backups -x
         SNAPSHOT=$(ls backups/*.snap | tail -n 1) REVISION=$(cat /root/revision)
         '''
-        + document.blocks('production.md', 'To a point in time')[0],
+        + document.blocks('administration/backup.md', 'To a point in time')[0],
     )
     admin.check(
         'the commands of a restore succeed',
@@ -459,7 +464,11 @@ with hosts() as systems:
         + '''
         SNAPSHOT=recovered.snap
         '''
-        + ''.join(document.blocks('production.md', 'Restore')),
+        + ''.join(
+            document.blocks(
+                'administration/backup.md', 'Restoring the production cluster'
+            )
+        ),
         'the data is encrypted',
     )
     admin.soon(

@@ -376,9 +376,11 @@ def test_master_key():
     )
 
     both_keys, master_key = blocks('If you need an earlier backup')
-    restore = ''.join(document.blocks('production.md', 'Restore')).replace(
-        '--replace', '--replace --allow-unauthenticated'
-    )
+    restore = ''.join(
+        document.blocks(
+            'administration/backup.md', 'Restoring the production cluster'
+        )
+    ).replace('--replace', '--replace --allow-unauthenticated')
     check(
         'a snapshot from before the loss is restored',
         f'etcdctl del /billing/rate; SNAPSHOT=earlier.snap\n{both_keys}{restore}',

@@ -2,7 +2,7 @@
 # check-long: no asan
 # check-long: run LONG=1
 """Each kind of credential x each event x each request that can last, judged by
-the rule of doc/credentials.md.
+the rule of doc/access/credentials.md.
 
 auth/credentials.py has the kinds and the events.  For each event, the targets
 and their bystanders open all requests at one member.  The event is sent to
@@ -536,7 +536,7 @@ def test_event(site, event):
         client.open(NEW)
     TAP.is_empty(
         [line for client in clients for line in client.judge(may_time_out)],
-        '%s: after the event "%s", all %d requests follow doc/credentials.md'
+        '%s: after the event "%s", all %d requests follow doc/access/credentials.md'
         % (
             site.name,
             event.name,

@@ -134,8 +134,8 @@ def claims(target, name):
 
 
 def expected_identity(sources, source, subject, groups):
-    """(name, roles) or None, according to doc/hba.md.  The other sources enter
-    only through the names that their maps claim."""
+    """(name, roles) or None, according to doc/access/hba.md.  The other sources
+    enter only through the names that their maps claim."""
     users, lines = sources[source]
 
     def targets(kind, name):

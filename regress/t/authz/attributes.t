@@ -25,7 +25,7 @@ EFFECTS = {
     'rate_limit_per_user': (1, lambda member: call_in_burst(member)),
 }
 DESCRIBED_IN = (
-    'doc/statements.md',
+    'doc/reference/statements.md',
     'src/frontend/clavsql/statementlist.h',
     'src/frontend/clavsql/completionlist.h',
     'src/backend/console/parser/sqlhint.c',
@@ -213,8 +213,9 @@ for attribute in ATTRIBUTES:
             '%s: %s has its keywords' % (attribute.field, path),
         )
     TAP.ok(
-        '`%s`' % attribute.set.lower() in source('doc/audit.md'),
-        attribute.field + ': doc/audit.md has its action',
+        '`%s`' % attribute.set.lower()
+        in source('doc/reference/audit-events.md'),
+        attribute.field + ': doc/reference/audit-events.md has its action',
     )
     if attribute.field in EFFECTS:
         test_attribute(attribute, *EFFECTS[attribute.field])

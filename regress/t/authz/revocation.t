@@ -3,8 +3,8 @@
 prints how long that takes.
 
 Without the revocation, these watches would go on for a minute or for ever.  So
-the limit is generous; doc/security.md has the times.  authn/modules.t removes a
-key of an issuer, and authn/revoked_certificates.t a certificate.
+the limit is generous; doc/access/security.md has the times.  authn/modules.t
+removes a key of an issuer, and authn/revoked_certificates.t a certificate.
 """
 import os
 import time

@@ -1,5 +1,5 @@
 """What `etcdctl` of Debian can do, one row for each command and option: how it
-is tried, and what the table in doc/etcdctl.md says of it.
+is tried, and what the table in doc/reference/etcdctl.md says of it.
 
 A row is tried on etcd and on Claviger in the same way; exit status, output and
 error must be equal once ids, addresses and times are masked.  Used by

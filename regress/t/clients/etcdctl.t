@@ -4,7 +4,7 @@
 Claviger: exit status, output and error must be equal.
 
 The rows are in etcdctl.py; all commands and options that etcdctl's help names
-must have one.  doc/etcdctl.md is made from them:
+must have one.  doc/reference/etcdctl.md is made from them:
 
     regress/run-one regress/t/clients/etcdctl.t --write
 """
@@ -20,13 +20,13 @@ from claviger.server import etcd
 
 import etcdctl
 
-MANUAL = os.path.join(claviger.TOP, 'doc', 'etcdctl.md')
+MANUAL = os.path.join(claviger.TOP, 'doc', 'reference/etcdctl.md')
 TAP = claviger.Tap()
 WORKS = {'yes': 'Yes', 'part': 'Partly', 'no': 'No', 'client': 'Yes'}
 
 
 def manual():
-    """The text of doc/etcdctl.md."""
+    """The text of doc/reference/etcdctl.md."""
     version = (
         subprocess.run(
             [etcdctl.PROGRAM, 'version'], capture_output=True, text=True
@@ -39,7 +39,7 @@ def manual():
         '',
         "You can use etcd's command-line client, etcdctl, with Claviger. Every command",
         "works except `defrag --data-dir` and `migrate`, which operate directly on etcd's",
-        'data files. See [clients.md](clients.md#etcdctl) for how to connect.',
+        'data files. See [clients.md](../applications/clients.md#etcdctl) for how to connect.',
         '',
         'When authentication is enabled, the `--cluster` option of etcdctl 3.4 fails with',
         'Claviger, just as it does with etcd 3.7. List all members in `--endpoints`',
@@ -133,7 +133,7 @@ def check_rows():
     with open(MANUAL) as file:
         TAP.ok(
             file.read() == manual(),
-            'doc/etcdctl.md is up to date',
+            'doc/reference/etcdctl.md is up to date',
             'run regress/run-one regress/t/clients/etcdctl.t --write',
         )
 
@@ -268,7 +268,7 @@ def main():
     if 'version: 3.4.' in version.stdout:
         check_rows()
     else:
-        TAP.skip('doc/etcdctl.md lists the options of etcdctl 3.4')
+        TAP.skip('doc/reference/etcdctl.md lists the options of etcdctl 3.4')
         # later versions log times and addresses of memory
         rows = [r for r in rows if r.name != '--debug']
     alone = Alone([r for r in rows if r.where == 'alone'])

@@ -1,5 +1,5 @@
-// A service that connects with newClient() of doc/clients.md; run by
-// go_token_file.t with a URL, a CA file and a token file as its arguments.
+// A service that connects with newClient() of doc/applications/clients.md; run
+// by go_token_file.t with a URL, a CA file and a token file as its arguments.
 //
 // It writes a key with a lease, and prints a line for each renewal.  It panics
 // if a write fails, the lease is lost, or its watch misses or repeats an event.

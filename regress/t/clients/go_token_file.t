@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A service that uses the Go code in doc/clients.md loses nothing when its
-tokens expire.
+"""A service that uses the Go code in doc/applications/clients.md loses nothing
+when its tokens expire.
 
 An argument names a directory whose go.mod and go.sum select another release of
 the client.
@@ -41,7 +41,9 @@ def build():
         'go/manual.go',
         'package main\n'
         + re.search(
-            r'^```go\n(.*?)^```', document.read('clients.md'), re.M | re.S
+            r'^```go\n(.*?)^```',
+            document.read('applications/clients.md'),
+            re.M | re.S,
         )[1],
     )
     return goclient.build(path('go'), path('service'))

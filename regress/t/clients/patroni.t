@@ -46,7 +46,7 @@ def store_for(setup, certificate, with_password):
         )
     if with_password:
         # without use_proxies this release of Patroni asks for the list of
-        # members before it logs in (doc/clients.md)
+        # members before it logs in (doc/applications/clients.md)
         store.update(username='app', password=setups.PASSWORD, use_proxies=True)
     return store
 
@@ -183,7 +183,7 @@ def main():
         ['--cacert', setup.ca, '--user', 'root:' + setups.ROOT_PASSWORD]
         + (certificate if by_name else []),
     )
-    # the permission of doc/recipes.md
+    # the permission of doc/access/authorization.md
     root.run(
         'role',
         'grant-permission',

@@ -4,7 +4,7 @@
 
 PostgreSQL gets copies of some of the console's tables, and both get the same
 generated queries (sqlgen.py).  Rows, and the names and types of columns, must
-be the same, apart from what doc/console.md lists under "Differences from
+be the same, apart from what doc/access/console.md lists under "Differences from
 PostgreSQL".  SEED chooses other queries.
 """
 import collections

@@ -439,7 +439,7 @@ def test_after_start(cluster):
         'a startup check that finds three different states makes all members reject writes',
     )
 
-    # "After the alarm CORRUPT" in doc/cluster.md
+    # "After the alarm CORRUPT" in doc/administration/health.md
     second.stop()
     with open(second.data + '/tables/differs', 'w') as mark:
         mark.write('%x\n' % leader.id)

@@ -114,9 +114,10 @@ class Revocation:
     """A user who loses the permission for a key, and keeps trying to use it at
     every member.
 
-    doc/cluster.md, "Revocations in a cluster", has the rules.  The connections,
-    tokens and watches date from before the fault.  The requests have long
-    deadlines, so that a stalled member answers them when it continues.
+    doc/access/credentials.md, "Revocations in a cluster", has the rules.  The
+    connections, tokens and watches date from before the fault.  The requests
+    have long deadlines, so that a stalled member answers them when it
+    continues.
     """
 
     def __init__(self, cluster, name):

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # build: asan
-"""Members come and go, by etcdctl: the steps of doc/cluster.md, and the
-refusals."""
+"""Members come and go, by etcdctl: the steps of doc/administration/cluster.md,
+and the refusals."""
 import concurrent.futures
 import os
 import re

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """clavsql in scripts: how answers look, exit statuses, where it connects.  The
-examples of doc/clavsql.md do what the page says."""
+examples of doc/reference/clavsql.md do what the page says."""
 import json
 import os
 import re
@@ -250,11 +250,14 @@ sql(
     env={'CLAVIGER_PASSWORD': 'secret'},
 )
 commands = document.examples(
-    document.read('clavsql.md').replace('/var/lib/claviger', server.data)
+    document.read('reference/clavsql.md').replace(
+        '/var/lib/claviger', server.data
+    )
 )
 TAP.ok(
     len(commands) > 10,
-    'doc/clavsql.md contains more than 10 examples (%d)' % len(commands),
+    'doc/reference/clavsql.md contains more than 10 examples (%d)'
+    % len(commands),
 )
 document.Shell(
     HOME=server.dir, CLAVIGER_USER='root', CLAVIGER_PASSWORD='secret'
@@ -280,11 +283,13 @@ TAP.ok(
     "the server can parse the help's examples for %d statements" % len(names),
     errors,
 )
-headings = ' '.join(re.findall(r'(?m)^### .*', document.read('statements.md')))
+headings = ' '.join(
+    re.findall(r'(?m)^### .*', document.read('reference/statements.md'))
+)
 TAP.equal(
     [name for name in names if '### ' + name not in headings],
     [],
-    'each statement in the help has an entry in doc/statements.md',
+    'each statement in the help has an entry in doc/reference/statements.md',
 )
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 

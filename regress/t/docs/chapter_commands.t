@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands of doc/certificates.md, doc/lost-password.md and doc/recipes.md."""
+"""The commands of doc/access/certificates.md, doc/access/credentials.md and doc/access/authorization.md."""
 import re
 
 import claviger
@@ -36,7 +36,7 @@ def test_lost_password():
         'etcdctl --user root:%s user list' % password
     )
     SHELL.run(
-        *blocks('lost-password.md', 'With another administrator'),
+        *blocks('access/credentials.md', 'With another administrator'),
         stdin='second\n',
     )
     TAP.ok(
@@ -44,7 +44,8 @@ def test_lost_password():
         "a lost root password can be reset with root's certificate",
     )
     SHELL.run(
-        *blocks('lost-password.md', 'With the data directory'), stdin='third\n'
+        *blocks('access/credentials.md', 'With the data directory'),
+        stdin='third\n',
     )
     claviger.wait_until(
         lambda: 'root has a new password'
@@ -84,7 +85,7 @@ def test_recipes():
     SHELL.run(
         'echo g >grafana.password\n'
         + ''.join(
-            blocks('recipes.md', heading)[0]
+            blocks('access/authorization.md', heading)[0]
             for heading in (
                 'Kubernetes',
                 'Patroni',
@@ -119,13 +120,13 @@ def test_recipes():
 
 
 def test_certificates():
-    SHELL.run(*blocks('certificates.md', 'More certificates'))
+    SHELL.run(*blocks('access/certificates.md', 'More certificates'))
     TAP.ok(
         connects('ca/clients/alice'),
         'a client can connect with a newly issued certificate',
     )
     before = open(SHELL.path('data/tls/server.crt')).read()
-    SHELL.run(*blocks('certificates.md', 'Rotating'))
+    SHELL.run(*blocks('access/credentials.md', 'Rotating certificates'))
     shown = SHELL.attempt(
         'openssl s_client -connect ' + URL.removeprefix('https://')
     ).stdout
@@ -137,13 +138,13 @@ def test_certificates():
     )
     SHELL.run(
         'export CLAVIGER_PASSWORD=third\n'
-        + ''.join(blocks('certificates.md', 'Revoking'))
+        + ''.join(blocks('access/credentials.md', 'Revoking a certificate'))
     )
     TAP.ok(
         connects('ca/root') and not connects('ca/clients/alice'),
         'only the revoked certificate is refused',
     )
-    listed = SHELL.run(*blocks('certificates.md', 'Expiry'))
+    listed = SHELL.run(*blocks('access/credentials.md', 'Expiry'))
     TAP.equal(
         re.findall(r'(?m)^  ok +\S+ +(\w+) .*?"CN=(.*?)"', listed),
         [
@@ -162,7 +163,9 @@ def test_certificates():
         ['ca/clients/alice'],
     ]
     for step, clients in zip(
-        blocks('certificates.md', 'Changing the CA'), admitted, strict=True
+        blocks('access/certificates.md', 'Changing the CA'),
+        admitted,
+        strict=True,
     ):
         SHELL.run(step)
         TAP.equal(
@@ -180,7 +183,7 @@ def test_certificates():
         and open(SHELL.path('ca/ca.crt')).read().count('BEGIN') == 1,
         'after the change, clients connect with only the new CA',
     )
-    SHELL.run(*blocks('certificates.md', 'Members'))
+    SHELL.run(*blocks('administration/peer-security.md', 'Peer certificates'))
 
 
 document.start_with_certificates(SHELL)

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """README lists the packages of src/tools/packages.sh that a build needs.
 Files, sections and tests that documents and comments cite exist, and the README
-of each directory of src/backend names its files."""
+of each directory of src/backend names its files.  links.t checks the references
+to the manual."""
 import glob
 import os
 import re
@@ -52,6 +53,13 @@ UNIT_TESTS = {
 SHORT_FORMS |= {path.replace('contrib/common/', 'claviger/') for path in FILES}
 
 
+CHAPTERS = [
+    path
+    for path in DOCUMENTS
+    if re.fullmatch(r'doc/(?!internals/|results/).*\.md', path)
+]
+
+
 def prose(path):
     """The text of a document, or the comments of a C file."""
     if path in DOCUMENTS or path.endswith('.md'):
@@ -63,40 +71,26 @@ def prose(path):
     return '\n'.join(token for token in tokens if token.startswith('/*'))
 
 
-def missing_links_and_paths():
+def missing_paths():
     for path, text in DOCUMENTS.items():
-        links = [
-            os.path.join(os.path.dirname(path), link)
-            for link in re.findall(r'\]\(([^)#:]+)\)', text)
-        ]
-        paths = re.findall(
+        for cited in re.findall(
             r'(?<![\w/.-])((?:doc|regress|src)/[\w/.-]*\w)\b(?!/?[*])', text
-        )
-        yield from (
-            '%s: %s' % (path, cited)
-            for cited in links + paths
-            if not os.path.exists(cited)
-        )
+        ):
+            if not os.path.exists(cited):
+                yield '%s: %s' % (path, cited)
 
 
 def undocumented_conditions():
-    rows = re.findall(
-        r'(?m)^CONDITION\(.*?"(.*?)".*"(.*)#(.*)"\)',
-        TEXTS['src/include/common/conditionlist.h'],
-    )
-    assert (
-        len(rows)
-        == TEXTS['src/include/common/conditionlist.h'].count('\nCONDITION(')
-        > 0
-    )
-    for state, chapter, anchor in rows:
-        if not re.search(r'(?m)^\|[^|]*`%s`' % state, TEXTS['doc/cluster.md']):
-            yield 'doc/cluster.md: ' + state
+    conditions = TEXTS['src/include/common/conditionlist.h']
+    states = re.findall(r'(?m)^CONDITION\(.*?"(.*?)".*\.md#.*"\)', conditions)
+    assert len(states) == conditions.count('\nCONDITION(') > 0
+    return [
+        state
+        for state in states
         if not re.search(
-            r'(?mi)^#+ %s$' % anchor.replace('-', '[ -]'),
-            TEXTS['doc/' + chapter],
-        ):
-            yield '%s#%s' % (chapter, anchor)
+            r'(?m)^\|[^|]*`%s`' % state, TEXTS['doc/administration/health.md']
+        )
+    ]
 
 
 def missing_short_paths():
@@ -142,7 +136,7 @@ def reference_citations():
         (path, page, re.findall(r'\d+', numbers))
         for path, text in TEXTS.items()
         for page, numbers in re.findall(
-            r'(doc/reference/[a-z-]+\.md)((?:,? (?:and |to )?\d+\b)*)', text
+            r'(doc/internals/[a-z-]+\.md)((?:,? (?:and |to )?\d+\b)*)', text
         )
     ]
 
@@ -227,15 +221,13 @@ def unnamed_sources():
 
 
 def diary_entries():
-    """Transcripts may have times and hashes, the chapter on modules shows how
-    to test one, and the claims on the audit name their tests."""
-    for path in glob.glob('doc/*.md'):
+    """Transcripts may have times and hashes, and the claims on the audit name their tests."""
+    for path in CHAPTERS:
         text = re.sub(r'(?ms)^```.*?^```|^    [^\n]*', '', TEXTS[path])
-        if path == 'doc/security.md':
+        if path == 'doc/access/security.md':
             text = re.sub(r'(?ms)^## The audit$.*?^## ', '', text)
         patterns = [r'\b20\d\d-\d\d-\d\d\b', r'\bcommit [0-9a-f]{7}']
-        if path != 'doc/extending.md':
-            patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']
+        patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']
         yield from (
             '%s: %s' % (path, found)
             for found in re.findall('|'.join(patterns), text)
@@ -277,10 +269,7 @@ TAP.is_empty(
     ),
     'README lists every package that a build needs',
 )
-TAP.is_empty(
-    missing_links_and_paths(),
-    'each link and each full path in a document leads to a file',
-)
+TAP.is_empty(missing_paths(), 'each full path in a document leads to a file')
 TAP.is_empty(
     missing_short_paths(),
     'each file that is cited as dir/file.c or dir/file.h exists',
@@ -289,23 +278,15 @@ TAP.is_empty(missing_server_tests(), 'each cited server test exists')
 TAP.is_empty(missing_unit_tests(), 'each cited unit test exists')
 TAP.ok(
     len(reference_citations()) > 20,
-    'the test finds more than 20 citations of doc/reference',
+    'the test finds more than 20 citations of doc/internals',
 )
-TAP.is_empty(missing_sections(), 'each cited section of doc/reference exists')
+TAP.is_empty(missing_sections(), 'each cited section of doc/internals exists')
 TAP.is_empty(
     missing_listed_files(), 'each file that a README lists under "Files" exists'
 )
 TAP.is_empty(
     unnamed_sources(),
     "each .c file of src/backend is named in its directory's README",
-)
-TAP.is_empty(
-    (
-        name
-        for name in glob.glob('*.md', root_dir='doc')
-        if name != 'index.md' and '(%s)' % name not in TEXTS['doc/index.md']
-    ),
-    'doc/index.md lists each chapter',
 )
 TAP.is_empty(long_lines(), 'prose is wrapped at 80 columns')
 TAP.is_empty(diary_entries(), 'the chapters name no dates, commits or tests')
@@ -316,12 +297,12 @@ TAP.is_empty(
             r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"',
             TEXTS['src/include/request/rpclist.h'],
         )
-        if '`%s`' % name not in TEXTS['doc/authorization.md']
+        if '`%s`' % name not in TEXTS['doc/access/authorization.md']
     ),
-    'doc/authorization.md says what each RPC needs',
+    'doc/access/authorization.md says what each RPC needs',
 )
 TAP.is_empty(
     undocumented_conditions(),
-    'the manual has the state and the runbook of every condition',
+    'the manual has the state of every condition',
 )
 TAP.done()

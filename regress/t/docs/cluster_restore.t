@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A cluster of clav_ctl init --auth, and the commands that restore it in
-doc/cluster.md and doc/operations.md."""
+doc/administration/backup.md."""
 
 import claviger
 from claviger.deployment import document
@@ -30,7 +30,9 @@ INIT = 'clav_ctl init -D c --auth --cluster %s\n' % ','.join(
 STOP = 'for m in m1 m2 m3; do clav_ctl stop -m immediate -D c/$m; done\n'
 SAVE, RESTORE = (
     block.replace('/srv/claviger', 'c')
-    for block in document.blocks('cluster.md', 'Restore')
+    for block in document.blocks(
+        'administration/backup.md', 'Restoring a cluster'
+    )
 )
 
 
@@ -198,14 +200,16 @@ def test_single_server():
     )
     shell.run(
         'clav_ctl start -D data -l server.log; etcdctl put k saved; etcdctl snapshot save backup.db; etcdctl put k spoilt\n'
-        + document.blocks('operations.md', 'Backup and restore')[0]
+        + document.blocks(
+            'administration/backup.md', 'Saving and restoring a snapshot'
+        )[0]
     )
     TAP.equal(
         shell.run(
             'etcdctl get k --print-value-only; clav_ctl stop -D data'
         ).split()[0],
         'saved',
-        'the commands of doc/operations.md restore a single server',
+        'the commands of doc/administration/backup.md restore a single server',
     )
     TAP.like(
         SHELL.attempt(

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""The examples of doc/console.md, statements.md and restore-keys.md print what
-the pages say, and the list of tables is complete.
+"""The examples of doc/access/console.md, reference/statements.md and
+administration/backup.md print what the pages say, and the list of tables is
+complete.
 
 --accept writes both into the pages: read the difference.
 """
@@ -115,7 +116,8 @@ def check_page(name):
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
-check_page('console.md')
-check_page('statements.md')
-check_page('restore-keys.md')
+check_page('access/console.md')
+check_page('reference/console-tables.md')
+check_page('reference/statements.md')
+check_page('administration/backup.md')
 TAP.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands of doc/encryption.md."""
+"""The commands of doc/administration/encryption.md."""
 import re
 
 import claviger
@@ -15,7 +15,9 @@ SHELL = document.Shell(
 output = SHELL.run(
     ''.join(
         re.findall(
-            r'^```sh\n(.*?)^```', document.read('encryption.md'), re.M | re.S
+            r'^```sh\n(.*?)^```',
+            document.read('administration/encryption.md'),
+            re.M | re.S,
         )
     )
 )
@@ -23,7 +25,7 @@ SHELL.run('clav_ctl stop -D data')
 TAP.like(
     output,
     r'(?s)is_encrypted.*keys rotated.*the data is encrypted.*the data is encrypted',
-    'the commands of doc/encryption.md print the expected output',
+    'the commands of doc/administration/encryption.md print the expected output',
 )
 TAP.like(
     SHELL.run('clav_check -D recovered --encryption-key-file new.key'),

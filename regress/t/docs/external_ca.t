@@ -2,7 +2,7 @@
 # check-long: no asan
 # check-long: run LONG=1
 """The cluster of doc/production.md with the commands of "An external CA" in
-doc/certificates.md.
+doc/access/certificates.md.
 
 The organization's root CA has an intermediate for the cluster, and another for
 somebody else.  A shell function stands in for Vault, unless LONG is set.
@@ -19,10 +19,10 @@ if IS_REAL:
     conda.provide('vault', 'vault')
 ADMIN = minihosts.Machines(TAP, production.NAMES[1:])
 FUNCTIONS, REPLACE_CA, REQUESTS = document.blocks(
-    'certificates.md', 'An external CA'
+    'access/certificates.md', 'An external CA'
 )
 REQUEST_BILLING = re.search(
-    '`(request admin/clients.*?)`', document.read('certificates.md')
+    '`(request admin/clients.*?)`', document.read('access/certificates.md')
 )[1]
 START_LOOP = document.blocks('production.md', production.STEPS[2])[0]
 REVOKE, REPLACE = document.blocks('production.md', 'Replace a member')
@@ -131,7 +131,9 @@ def test_setup():
     )
     TAP.like(
         ADMIN.attempt(
-            re.search(r'(?m)^TO=.*\n', document.read('migration.md'))[0]
+            re.search(
+                r'(?m)^TO=.*\n', document.read('administration/migration.md')
+            )[0]
             + 'clav_follow export-crl $TO --output list'
         ).stdout,
         'wrote 0 serial numbers',

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The examples of doc/gateway.md do what the page says."""
+"""The examples of doc/applications/gateway.md do what the page says."""
 import re
 
 import claviger
@@ -7,7 +7,7 @@ from claviger.deployment import document
 
 TAP = claviger.Tap()
 server = claviger.Server().start()
-commands = document.examples(document.read('gateway.md'))
+commands = document.examples(document.read('applications/gateway.md'))
 assert commands[0][0].startswith('E='), commands[0]
 commands[0][0] = 'E=' + server.url
 for example in commands:
@@ -21,7 +21,8 @@ for example in commands:
     )
 TAP.ok(
     len(commands) > 20,
-    'doc/gateway.md contains more than 20 examples (%d)' % len(commands),
+    'doc/applications/gateway.md contains more than 20 examples (%d)'
+    % len(commands),
 )
 document.Shell().check_examples(TAP, commands)
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # check-long: no asan
 # check-long: run LONG=1
-"""The combined rules of doc/identity-providers.md, on a server from clav_ctl
-init --auth.
+"""The combined rules of doc/access/identity-providers.md, on a server from
+clav_ctl init --auth.
 
 A client of every source keeps a watch and a lease, and logs in again and again,
 while each source in turn is added, hangs, rotates its keys and is removed.  The
@@ -31,7 +31,7 @@ if IS_REAL:
     realproviders.install()
 document.use_own_network(TAP, own_mounts=True)
 
-CHAPTER = 'identity-providers.md'
+CHAPTER = 'access/identity-providers.md'
 SHELL = document.Shell()
 SERVER = claviger.Server(
     [*claviger.CHEAP_LOGINS, '--listen-web=https://127.0.0.1:2377'],

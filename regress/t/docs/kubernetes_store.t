@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""The recipes of doc/kubernetes.md for the store of kube-apiserver, as far as
-they need no container.  regress/packaging/container/kubeadm.t runs the patch
-with kubeadm and a kubelet."""
+"""The recipes of doc/administration/kubernetes.md for the store of
+kube-apiserver, as far as they need no container.
+regress/packaging/container/kubeadm.t runs the patch with kubeadm and a
+kubelet."""
 import functools
 import os
 import re
@@ -23,9 +24,9 @@ FLAGS = '''--name=node --data-dir={data} --cert-file={pki}/server.crt --key-file
 def patched(container):
     """Apply the manual's patch to a pod with this container."""
     SHELL.run(
-        document.blocks('kubernetes.md', 'With kubeadm')[0].replace(
-            '/etc/kubernetes/', ''
-        )
+        document.blocks('administration/kubernetes.md', 'With kubeadm')[
+            0
+        ].replace('/etc/kubernetes/', '')
     )
     pod = {'spec': {'containers': [container]}}
     index = lambda node, name: int(name) if isinstance(node, list) else name
@@ -104,12 +105,17 @@ def test_patch():
 def test_audit():
     server = claviger.Server(
         claviger.CHEAP_LOGINS
-        + re.findall(r'`(--watch-progress\S*)`', document.read('kubernetes.md'))
+        + re.findall(
+            r'`(--watch-progress\S*)`',
+            document.read('administration/kubernetes.md'),
+        )
     )
     path = server.dir + '/audit'
     recipe = 'modules = "audit_log file=%s %s";\n' % (
         path,
-        document.blocks('kubernetes.md', 'The audit log')[0].strip(),
+        document.blocks('administration/kubernetes.md', 'The audit log')[
+            0
+        ].strip(),
     )
     initial = re.search(
         r' only=([a-z,]+)',

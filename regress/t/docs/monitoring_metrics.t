@@ -108,17 +108,40 @@ complaints, samples = promcheck.check(
     .decode()
 )
 TAP.equal(complaints, [], 'the /metrics page is well-formed')
-for what in ('RULES', 'DASHBOARD', 'MANUAL'):
-    named = set(
+exported = {name for name, labels in samples}
+ETCD_ONLY = re.search(
+    r'(?ms)^### Metrics that only etcd has$.*?(?=^#)', monitoring.MANUAL
+)[0]
+
+
+def metrics_in(text):
+    return set(
         re.findall(
-            r'\b(?:claviger|etcd|grpc_server|process)_\w+',
-            str(getattr(monitoring, what)),
+            r'\b(?:claviger|etcd|grpc_server|process)_(?:\w|\.{3})+', text
         )
     )
-    missing = named - {name for name, labels in samples} - FROM_CLAV_BACKUP
+
+
+def is_exported(name):
+    """The manual abbreviates a group of metrics with three dots."""
+    pattern = re.escape(name).replace(re.escape('...'), r'\w+')
+    return any(re.fullmatch(pattern, have) for have in exported)
+
+
+TAP.is_empty(
+    filter(is_exported, metrics_in(ETCD_ONLY)),
+    'the metrics that the manual attributes only to etcd do not exist',
+)
+for what, text in (
+    ('rules', str(monitoring.RULES)),
+    ('dashboard', str(monitoring.DASHBOARD)),
+    ('manual', monitoring.MANUAL.replace(ETCD_ONLY, '')),
+):
+    named = metrics_in(text)
+    missing = set(itertools.filterfalse(is_exported, named)) - FROM_CLAV_BACKUP
     TAP.ok(
         named and not missing,
-        'the %d metrics in the %s exist' % (len(named), what.lower()),
+        'the %d metrics in the %s exist' % (len(named), what),
         missing,
     )
 sections = dict(

@@ -4,10 +4,10 @@
 
     people.t [DIRECTORY]
 
-The Keycloak recipe of doc/identity-providers.md and the runbooks for temporary
-access and offboarding are used as printed, but without TLS.  To see a grant end, the test then
-repeats it for a few seconds.  With LONG=1, Keycloak is the real product.
-Pictures of the pages are saved in DIRECTORY.
+The Keycloak recipe of doc/access/identity-providers.md and the runbooks for
+temporary access and offboarding are used as printed, but without TLS.  To see a
+grant end, the test then repeats it for a few seconds.  With LONG=1, Keycloak is
+the real product.  Pictures of the pages are saved in DIRECTORY.
 """
 import datetime
 import re
@@ -26,7 +26,7 @@ if claviger.LONG:
 document.use_own_network(TAP, own_mounts=True)
 providers.set_up_hosts()
 
-CHAPTER = document.read('identity-providers.md')
+CHAPTER = document.read('access/identity-providers.md')
 RULE, MAP = re.findall(
     r'^```\n(.*?)^```', CHAPTER.split('\n## Keycloak\n')[1], re.M | re.S
 )[:2]

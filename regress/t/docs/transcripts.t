@@ -48,9 +48,9 @@ def check_readme():
 check_readme()
 for name in (
     'tutorial.md',
-    'authentication.md',
-    'authorization.md',
-    'least-privilege.md',
+    'access/authentication.md',
+    'access/authorization.md',
+    'access/least-privilege.md',
 ):
     commands = document.examples(document.read(name))
     TAP.ok(len(commands) > 15, name + ' contains more than 15 examples')

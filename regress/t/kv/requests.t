@@ -2,7 +2,7 @@
 # build: asan
 # check-long: tsan
 """Codes and texts of refused requests, limits, and answers of the key-value
-calls, as etcd has them (doc/reference/etcd-api.md), from a running server."""
+calls, as etcd has them (doc/internals/etcd-api.md), from a running server."""
 
 import grpc
 

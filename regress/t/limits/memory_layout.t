@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The store lies in huge pages (doc/design/memory.md), or the server warns that
-it cannot."""
+"""The store lies in huge pages (doc/internals/design/memory.md), or the server
+warns that it cannot."""
 import ctypes
 import errno
 import mmap

@@ -69,7 +69,7 @@ def in_parallel(n, work):
 
 def unplanned_deaths(log):
     """The lines about dead processes.  An evicted backend that is busy, say
-    with a sort, is killed by design (design/overload.md)."""
+    with a sort, is killed by design (internals/design/overload.md)."""
     evicted = re.findall(
         r'killing process (\d+): it has not exited since its eviction', log
     )

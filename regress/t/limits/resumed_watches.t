@@ -7,7 +7,7 @@ of data.
 The store has shrunk and grown again.  Each watch starts at the oldest revision,
 and so visits the whole store.  With huge pages, a connection must cost no more
 than the budget charges.  Without them, it may also cost the page tables that
-doc/sizing.md gives.  Memory is the PSS plus the page tables.
+doc/administration/capacity.md gives.  Memory is the PSS plus the page tables.
 """
 import re
 import resource

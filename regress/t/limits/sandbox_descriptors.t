@@ -3,8 +3,8 @@
 """Each process of a server, and each confined process of a tool, has only the
 file descriptors that it needs.
 
-doc/design/sandbox.md explains what these descriptors allow.  A new kind of
-process fails this test until it is listed.
+doc/internals/design/sandbox.md explains what these descriptors allow.  A new
+kind of process fails this test until it is listed.
 """
 import collections
 import fcntl

@@ -39,7 +39,7 @@ TAP = claviger.Tap()
 ADMIN = minihosts.Machines(TAP)
 SECONDS = claviger.scaled(5)
 VARIABLES, LIMITS, FILES, APPLY, CERTIFICATES, USE = document.blocks(
-    'recipes.md', 'Several teams'
+    'access/teams.md', 'Several teams'
 )
 CA = '/srv/claviger/admin/ca.crt'
 HONEST = 'payments', 'search', 'shop'

@@ -314,7 +314,7 @@ with tempfile.NamedTemporaryFile('w') as file:
                     'interval': '1m',
                     'input_series': [
                         series(
-                            'claviger_member_state{state="stalled",service="none",reason="why",runbook="a.md#b"} 1',
+                            'claviger_member_state{state="stalled",service="none",reason="why",runbook="runbooks.md#a-stalled-member"} 1',
                             True,
                             5,
                         )
@@ -331,7 +331,7 @@ with tempfile.NamedTemporaryFile('w') as file:
                                         'severity': 'critical',
                                     },
                                     'exp_annotations': {
-                                        'summary': 'a is failing its clients: why (see a.md#b).',
+                                        'summary': 'a is failing its clients: why (see runbooks.md#a-stalled-member).',
                                         'runbook': 'monitoring.md#clavigermemberunhealthy',
                                     },
                                 }

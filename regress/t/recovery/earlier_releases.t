@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """This build uses the snapshots, directories and archives of an earlier release
-with everything in them, and still has its names (doc/upgrade.md).  If it does
-not run the release's format, it refuses these files unchanged.
+with everything in them, and still has its names
+(doc/administration/upgrade.md).  If it does not run the release's format, it
+refuses these files unchanged.
 
     earlier_releases.t --record [DIRECTORY]
 

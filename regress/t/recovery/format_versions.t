@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Data and members of other releases are refused, as doc/upgrade.md says."""
+"""Data and members of other releases are refused, as
+doc/administration/upgrade.md says."""
 import os
 import pathlib
 
@@ -60,10 +61,12 @@ def test_commands():
         '$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v'
     )
     shell.run(
-        ''.join(document.blocks('upgrade.md', 'A single server'))
+        ''.join(document.blocks('administration/upgrade.md', 'A single server'))
         + 'etcdctl put k2 v'
     )
-    shell.run(''.join(document.blocks('upgrade.md', 'Downgrade')))
+    shell.run(
+        ''.join(document.blocks('administration/upgrade.md', 'Downgrade'))
+    )
     TAP.equal(
         shell.run('etcdctl get --prefix k').split(),
         ['k1', 'v'],

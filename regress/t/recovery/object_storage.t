@@ -63,7 +63,7 @@ server.stop()
 
 shell.run(
     'rm -r snapshots $ARCHIVE\n'
-    + document.blocks('install.md', 'Object storage')[1]
+    + document.blocks('administration/backup.md', 'Object storage')[1]
 )
 restored = claviger.Server()
 shell.run(

@@ -50,7 +50,7 @@ KEY = ['--encryption-key-file=' + key_file(master_key())]
 OUTSIDE, TRACES = one.dir + '/outside', archives.directory(one)
 REFUSED = 'refused'
 # An earlier authentic state cannot be told from the present one: see "Limits"
-# in doc/encryption.md.
+# in doc/administration/encryption.md.
 UNNOTICED = {
     ('remove', 'claviger.auto.conf'): 'settings',
     ('empty', 'claviger.auto.conf'): 'settings',

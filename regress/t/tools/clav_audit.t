@@ -349,7 +349,9 @@ def test_runbook():
                 member, member.audit_path
             )
         )
-    command = document.blocks('audit.md', 'Who read or changed a prefix')[0]
+    command = document.blocks(
+        'access/audit.md', 'Who read or changed a prefix'
+    )[0]
     TAP.like(
         shell.attempt(
             command.replace('2027-01-07 09', '2001-01-01 09').replace(

@@ -321,7 +321,7 @@ for wrong in (
 
 if claviger.LONG:
     program = os.path.join(claviger.TOP, 'regress', 'bench', 'benchmark')
-    page = os.path.join(certificates.name, 'speed.md')
+    page = os.path.join(certificates.name, 'results')
     with open(program) as file:
         all_sections = file.read().count('\n@section(')
     for options, sections in ('--small', all_sections), ('--small --cloud', 4):

@@ -438,12 +438,12 @@ def interrupted_steps():
 
 
 def change_ca_before_add():
-    """By the steps of doc/certificates.md, while the members run."""
+    """By the steps of doc/access/certificates.md, while the members run."""
     shell = document.Shell()
     os.symlink(DIR, shell.path('cluster'))
     old = read('admin/peer-ca.crt')
     for step in document.blocks(
-        'certificates.md', 'Changing the CA of a cluster'
+        'access/certificates.md', 'Changing the CA of a cluster'
     )[0].splitlines():
         TAP.ok(
             wait_until(lambda: shell.attempt(step).returncode == 0, 60),

@@ -18,7 +18,9 @@ TAP = claviger.Tap()
 ALL = dict(key=b'\0', range_end=b'\0')
 SHORT_LEASE, LONG_LEASE = 7, -8
 
-with open(os.path.join(claviger.TOP, 'doc', 'migration.md')) as page:
+with open(
+    os.path.join(claviger.TOP, 'doc', 'administration/migration.md')
+) as page:
     SECTION = (
         page.read()
         .split('\n## Checking a move by snapshot\n')[1]

@@ -45,7 +45,7 @@ def move(data, config):
     return 'DATA=%s DIR=%s\n' % (
         SHELL.path(data),
         SHELL.path(config),
-    ) + ''.join(document.blocks('operations.md', MOVE))
+    ) + ''.join(document.blocks('administration/operations.md', MOVE))
 
 
 def new_server():

@@ -7,7 +7,7 @@ starts.
 The cases are generated from the flags of `etcd --help` and of
 `claviger --print-manual`.  Each goes to `claviger --check`.  If that refuses a
 case, etcd must refuse it too, or the message must be in the table of exceptions
-in doc/operations.md.
+in doc/administration/operations.md.
 
 data/etcd/settings.json has the flags of etcd 3.4 and 3.7, and the cases that
 both refuse.
@@ -270,9 +270,9 @@ def settings_of_claviger():
     their other spellings"""
     manual = claviger.run(PROGRAM, '--print-manual')[1]
     found = {
-        name: (default, kind)
+        name.replace('_', '-'): (default, kind)
         for name, default, kind in re.findall(
-            r'(?m)^\| `--(\S+)` \| `?(.*?)`? \| ([^,|]+).*? \| (?:start|reload) \|',
+            r'(?m)^\| `(\w+)` \| `?(.*?)`? \| ([^,|]+).*? \| (?:start|reload) \|',
             manual,
         )
     }
@@ -499,7 +499,7 @@ def main():
             json.dump(record, file, indent=0, sort_keys=True)
 
     table = (
-        document.read('operations.md')
+        document.read('administration/operations.md')
         .partition('| Message contains |')[2]
         .partition('\n\n')[0]
     )

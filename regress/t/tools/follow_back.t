@@ -339,7 +339,7 @@ def test_losses():
         'so does a dry run, which says whether it opens',
     )
     table = (
-        document.read('migration.md')
+        document.read('administration/migration.md')
         .split('### What is lost in etcd\n')[1]
         .split('\n## ')[0]
     )

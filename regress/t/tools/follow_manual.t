@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # access checks
-"""The commands of "Moving out" in migration.md, for a member with the settings
-of production.md.
+"""The commands of "Moving out" in administration/migration.md, for a member
+with the settings of production.md.
 
 regress/packaging/package/production.t runs them on three hosts.  migration.py
 says how to try another release of etcd.
@@ -19,12 +19,12 @@ from claviger.server import etcd
 TAP = claviger.Tap()
 document.use_own_network(TAP)
 
-MANUAL = document.read('migration.md')
+MANUAL = document.read('administration/migration.md')
 EXPORT_CRL, _, REHEARSE, SWITCH_BACK, _ = re.findall(
     r'(?ms)^```sh\n(.*?)^```',
     MANUAL.split('\n## Moving out\n')[1].split('\n## ')[0],
 )
-(FLAGS,) = document.blocks('migration.md', '1. Prepare etcd')
+(FLAGS,) = document.blocks('administration/migration.md', '1. Prepare etcd')
 INIT = document.blocks(
     'production.md', '2. Generate keys, certificates and settings'
 )[0]

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
 """Chromium opens the web console of doc/production.md's cluster after a move
-from mutual TLS, as doc/web.md says.
+from mutual TLS, as doc/access/web.md says.
 
 If an argument names a directory, the test saves a picture there.
 """
@@ -19,7 +19,7 @@ from claviger.deployment import document, minihosts
 TAP = claviger.Tap()
 ADMIN = minihosts.Machines(TAP)
 SECTION = 'Certificates for the browser'
-TRUST, EXPORT, IMPORT = document.blocks('web.md', SECTION)
+TRUST, EXPORT, IMPORT = document.blocks('access/web.md', SECTION)
 os.environ['HOME'] = ADMIN.env['HOME'] = ADMIN.dir
 ADMIN.preamble += document.CA_FUNCTIONS
 

@@ -38,7 +38,7 @@ KEYS = [
 USERS = ['root', 'ann', 'bob', 'eve']
 ROLES = ['root', 'reader', 'writer', 'both']
 # no user gets the empty one, because only etcd accepts it in a login
-# (doc/api.md)
+# (doc/applications/api.md)
 PASSWORDS = ['', 'one', 'two']
 NAMED_LEASES = [7, 8, 9, 1000, -3]
 
@@ -451,7 +451,8 @@ class Generator:
         rnd = self.rnd
         user, role = rnd.choice(USERS + ['none']), rnd.choice(ROLES + ['none'])
         name = rnd.choices(list(AUTH_WEIGHTS), AUTH_WEIGHTS.values())[0]
-        # Claviger would revoke the user's empty leases (doc/api.md, t/298)
+        # Claviger would revoke the user's empty leases
+        # (doc/applications/api.md, t/298)
         if name == 'UserDelete' and user in self.granters:
             user = 'never'
         make = {

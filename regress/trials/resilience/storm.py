@@ -22,7 +22,7 @@ from claviger.faults import cgroup
 from claviger.server import etcd
 from claviger.workload import goclient
 
-# what doc/sizing.md recommends for the default of --cpus
+# what doc/administration/capacity.md recommends for the default of --cpus
 RECOMMENDED = '--max-handshakes=16'
 
 

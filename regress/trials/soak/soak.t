@@ -51,8 +51,8 @@ RESIDENTS = 200
 # pace, its 1088 entries would outlast the run.
 FIRST_READS = 1200
 OPERATORS = 3
-# The budget leaves about 100 kB for each reload to its margin (doc/sizing.md).
-# The residents date from 50 reloads.
+# The budget leaves about 100 kB for each reload to its margin
+# (doc/administration/capacity.md).  The residents date from 50 reloads.
 RELOAD_KB = 100 * 50 // RESIDENTS
 # the part of the charge that is for socket buffers, which the residents do not
 # fill
@@ -203,7 +203,7 @@ def fill_permission_history():
 
 
 def rotate_credentials(day):
-    """One password and one certificate, as in doc/credentials.md."""
+    """One password and one certificate, as in doc/access/credentials.md."""
     n = RESIDENTS // 2 + 2 * day % (RESIDENTS // 2)
     member, previous = MEMBERS[day % 3], passwords[n]
     passwords[n] = f'day{day}'

@@ -2,7 +2,7 @@
  * t_authstore.c
  *    Every case of the auth operations, and the records of users and roles.
  *
- * The table holds the rows of doc/reference/etcd-auth.md 2 and 6: what is asked
+ * The table holds the rows of doc/internals/etcd-auth.md 2 and 6: what is asked
  * on a known state, what is answered, whether the auth revision moves and
  * whose tokens are void.  After an error the whole state must be what it was;
  * after a success what the sink was told must be enough to make the same state
@@ -667,7 +667,7 @@ test_no_password_user_keeps_no_hash(void **state)
 
 /*
  * With several range_ends for a key, etcd adds a second permission
- * (doc/reference/etcd-auth.md 10, no. 1).
+ * (doc/internals/etcd-auth.md 10, no. 1).
  */
 static void
 test_downgrade_to_read_takes_write_away(void **state)

@@ -3,7 +3,7 @@
  *    The interval trees against a plain list of grants.
  *
  * The model keeps (key, range_end) pairs and answers as the rules of
- * doc/reference/etcd-auth.md 5 are written down: sort what overlaps the request
+ * doc/internals/etcd-auth.md 5 are written down: sort what overlaps the request
  * by its begin and look for a gap.  Its ends are whole byte strings, it shares
  * no comparison with the tree.  Keys are short, of few letters, zero and 0xff
  * among them, so that touching, nested and equal ends are common.
@@ -428,7 +428,7 @@ test_build(void **state)
 	unit_store_close();
 }
 
-/* the cases of doc/reference/etcd-auth.md 5, one by one */
+/* the cases of doc/internals/etcd-auth.md 5, one by one */
 
 static bool
 covers(const IntervalTree *a, const IntervalTree *b, Bytes key, Bytes range_end)

@@ -3,7 +3,7 @@
  *    Who may do what, decided a second time and as simply as possible, to
  *    compare authorize() with.
  *
- * Written from doc/reference/etcd-auth.md and the comments of authorize.h,
+ * Written from doc/internals/etcd-auth.md and the comments of authorize.h,
  * without a look at src/backend/authz.  Users, roles and leases are small
  * arrays.  Each check goes through all of them.
  *

@@ -67,7 +67,7 @@ test_make(void **state)
 	assert_true(bytes_equal(r.begin, B("k")));
 	assert_int_equal(r.end.len, 0);
 
-	/* empty and absent are the same (doc/reference/etcd-auth.md 10, no. 9) */
+	/* empty and absent are the same (doc/internals/etcd-auth.md 10, no. 9) */
 	r = keyrange_make(B("k"), bytes_make("", 0));
 	assert_int_equal(r.kind, KEYRANGE_POINT);
 

@@ -10,7 +10,7 @@
  * Permissions are not checked here: apply has called authorize() on the same
  * draft.
  *
- * Rules: doc/reference/etcd-auth.md 2, 6, 7.  Where we differ: granting a
+ * Rules: doc/internals/etcd-auth.md 2, 6, 7.  Where we differ: granting a
  * (key, range_end) that a role has replaces it exactly, names are
  * bounded (section 10 there, no. 1 and 10).
  */

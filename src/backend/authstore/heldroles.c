@@ -4,7 +4,8 @@
  *
  * Grants are never copied into an identity.  Each check finds them in the
  * store, so a revocation or an expiry affects a person from an identity
- * provider exactly as it affects any other user (doc/design/people.md).
+ * provider exactly as it affects any other user
+ * (doc/internals/design/people.md).
  *
  * Thread: any.  Apply decides by these functions.
  */

@@ -3,7 +3,7 @@
  *    Reads and writes bbolt files, the B+trees in which etcd keeps its data.
  *
  * A file has buckets, and a bucket has sorted keys with values.  Buckets within
- * buckets are refused; etcd has none.  Format: doc/reference/etcd-files.md 2.
+ * buckets are refused; etcd has none.  Format: doc/internals/etcd-files.md 2.
  */
 #ifndef BACKUP_BOLT_H
 #define BACKUP_BOLT_H

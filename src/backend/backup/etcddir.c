@@ -4,7 +4,7 @@
  *
  * The database is complete only after a restore or a clean stop: etcd
  * acknowledges a write when it is in the log, and commits the database later.
- * doc/reference/etcd-files.md 6 has the signs of a clean stop.  If there is any
+ * doc/internals/etcd-files.md 6 has the signs of a clean stop.  If there is any
  * doubt, the directory is rejected, because the operator can always take a
  * snapshot instead.
  */

@@ -4,7 +4,7 @@
  *
  *  revision := main u64be, "_", sub u64be; then "t" in the key of a deletion
  *
- * Values are protobuf messages (doc/reference/etcd-files.md 3).  Pure.
+ * Values are protobuf messages (doc/internals/etcd-files.md 3).  Pure.
  */
 #include "server.h"
 

@@ -1,6 +1,6 @@
 /*
  * etcdrecord.h
- *    The records in etcd's buckets (doc/reference/etcd-files.md 3).
+ *    The records in etcd's buckets (doc/internals/etcd-files.md 3).
  */
 #ifndef BACKUP_ETCDRECORD_H
 #define BACKUP_ETCDRECORD_H

@@ -4,7 +4,7 @@
  *    lack.
  *
  * The entries are not applied: that would need etcd's rules of the release that
- * wrote them.  Format: doc/reference/etcd-files.md 6.  Pure.
+ * wrote them.  Format: doc/internals/etcd-files.md 6.  Pure.
  */
 #include "server.h"
 

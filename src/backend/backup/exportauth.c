@@ -4,7 +4,7 @@
  *
  * No user may gain a permission, so what etcd cannot keep is left out.  That
  * includes names that are not UTF-8, with which etcd 3.7 would not start.
- * Rules: doc/reference/etcd-files.md 4.
+ * Rules: doc/internals/etcd-files.md 4.
  */
 #include "server.h"
 

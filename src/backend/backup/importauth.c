@@ -4,8 +4,8 @@
  *
  * Each record becomes the operations that an administrator would send.  Some
  * things give nothing in etcd and would give something here: the names of our
- * predefined roles, and password hashes other than bcrypt.  doc/migration.md
- * lists what happens to them.
+ * predefined roles, and password hashes other than bcrypt.
+ * doc/administration/migration.md lists what happens to them.
  */
 #include "server.h"
 

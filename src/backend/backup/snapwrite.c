@@ -4,7 +4,7 @@
  *
  * The file has all buckets of etcd.  It names no members and no storage
  * version, because then each release from 3.4 on restores it
- * (doc/reference/etcd-files.md 5).  The same content always gives the same
+ * (doc/internals/etcd-files.md 5).  The same content always gives the same
  * bytes.
  */
 #include "server.h"

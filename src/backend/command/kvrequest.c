@@ -159,7 +159,7 @@ convert_compare(const Etcdserverpb__Compare *message, CompareOp *op)
 
 /*
  * The number to compare the target with.  It is 0 unless the arm that is set
- * belongs to the target (doc/reference/etcd-data.md 4).
+ * belongs to the target (doc/internals/etcd-data.md 4).
  */
 static int64_t
 compare_number(const Etcdserverpb__Compare *message)

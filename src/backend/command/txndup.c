@@ -2,7 +2,7 @@
  * txndup.c
  *    Checks that a transaction does not put a key twice, or put and delete it.
  *
- * The rule (doc/reference/etcd-data.md 4) applies to each branch of the
+ * The rule (doc/internals/etcd-data.md 4) applies to each branch of the
  * outermost transaction, with the operations of nested transactions: no two
  * puts have the same key, and no put lies in a deleted range.  The two branches
  * of a nested transaction are alternatives, so their operations do not conflict

@@ -14,7 +14,7 @@
  *
  * With TO TIME, PHASE_TIME comes first and finds the revision (undotime.c).
  *
- * See doc/design/undo.md.
+ * See doc/internals/design/undo.md.
  */
 #include "server.h"
 

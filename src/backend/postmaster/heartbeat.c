@@ -5,7 +5,8 @@
  * A missing heartbeat alone proves little.  Auxiliary processes have a low
  * priority, and may wait for a CPU for a long time.  Replacing them then would
  * add to the overload.  So the postmaster asks the kernel why the process is
- * silent, and counts the time according to the answer (doc/design/health.md).
+ * silent, and counts the time according to the answer
+ * (doc/internals/design/health.md).
  */
 #include "server.h"
 

@@ -3,8 +3,8 @@
  *    Tells systemd what the server does, with the protocol of sd_notify(3).
  *
  * Each message is one datagram with lines of VARIABLE=value, sent to the socket
- * that NOTIFY_SOCKET names.  doc/design/libraries.md says why the server does
- * not use libsystemd.
+ * that NOTIFY_SOCKET names.  doc/internals/design/libraries.md says why the
+ * server does not use libsystemd.
  */
 #include "server.h"
 

@@ -21,7 +21,7 @@
  *
  * A reload of the settings keeps the context if nothing in it would change.
  * Replacing it writes to pages all over the heap, and every older backend keeps
- * its own copy of those (doc/design/memory.md).
+ * its own copy of those (doc/internals/design/memory.md).
  *
  * A timer also checks the files, for the connections that exist: a client whose
  * certificate is revoked loses its connection even if no new client connects.

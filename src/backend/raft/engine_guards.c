@@ -1,6 +1,6 @@
 /*
  * engine_guards.c
- *    The guards against what libraft 0.22.1 does wrong (doc/reference/raft.md
+ *    The guards against what libraft 0.22.1 does wrong (doc/internals/raft.md
  *    3).
  *
  * The simulator (regress/sim/raft) found these cases.  It can leave out each

@@ -22,7 +22,7 @@
 #error "libraft 0.22.1 is needed: install libraft-dev from backports"
 #elif RAFT_VERSION_NUMBER != 2201
 #error \
-	"libraft 0.22.1 is needed; doc/reference/raft.md is true of no other version"
+	"libraft 0.22.1 is needed; doc/internals/raft.md is true of no other version"
 #endif
 
 /* entries from first on (up to the next run) are of this term */

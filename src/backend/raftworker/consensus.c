@@ -8,7 +8,8 @@
  *
  * A sole member has no heartbeats to send.  Its consensus thread does the work
  * of the log thread inline, and for small batches also that of the apply
- * thread.  That saves three wake-ups for each batch (doc/design/speed.md).
+ * thread.  That saves three wake-ups for each batch
+ * (doc/internals/design/speed.md).
  *
  * A member of a cluster begins to serve clients after a linearizable read of
  * its own.  So it never serves with the permissions that were in force when it
@@ -309,7 +310,7 @@ store_vote(const NodeUpdate *update)
 static void
 respond(const NodeResponse *a)
 {
-	/* etcd's errors: doc/reference/etcd-cluster.md */
+	/* etcd's errors: doc/internals/etcd-cluster.md */
 	static const ErrCode errors[] = {
 		[OUTCOME_READ] = ERR_NONE,
 		[OUTCOME_NOT_LEADER] = ERR_NO_LEADER,

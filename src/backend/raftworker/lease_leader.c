@@ -5,7 +5,8 @@
  * A batch is treated like a linearizable read.  It waits until a round that
  * began after its arrival has confirmed the leadership, and the read index has
  * been applied.  Then its permissions are checked, and its leases are renewed
- * on the published version.  doc/design/leases.md explains why that is safe.
+ * on the published version.  doc/internals/design/leases.md explains why that
+ * is safe.
  *
  *  arrived --confirmed--> execute --> reply
  *                          |   ^

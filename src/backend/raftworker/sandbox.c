@@ -5,8 +5,8 @@
  * The data directory may also contain settings and private keys, and
  * certificates, tables and the archive are replaced or mounted while the server
  * runs.  Landlock can express neither, so a broker grants these files by name
- * (doc/design/sandbox.md).  A file that the worker uses directly in the data
- * directory must be listed here.
+ * (doc/internals/design/sandbox.md).  A file that the worker uses directly in
+ * the data directory must be listed here.
  */
 #include "server.h"
 

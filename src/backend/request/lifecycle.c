@@ -414,8 +414,9 @@ follow_credentials(void)
 }
 
 /*
- * Act on the state of a request's credential, as doc/credentials.md describes.
- * A write that the raft worker has taken is left alone, and gets its result.
+ * Act on the state of a request's credential, as doc/access/credentials.md
+ * describes.  A write that the raft worker has taken is left alone, and gets
+ * its result.
  *
  * After ERR_TOKEN_REVOKED a stock client logs in again.  It then resumes its
  * streams, or reports the failed login to the application.

@@ -3,9 +3,9 @@
  *    The end of a call: gRPC status code and message.
  *
  * One call must change the store at most once, but client libraries repeat a
- * call by themselves after some statuses (doc/design/cluster.md has the list).
- * Every status of a request passes prevent_retry(), which replaces those
- * statuses as soon as the request has a proposal that may take effect.
+ * call by themselves after some statuses (doc/internals/design/cluster.md has
+ * the list).  Every status of a request passes prevent_retry(), which replaces
+ * those statuses as soon as the request has a proposal that may take effect.
  */
 #include "server.h"
 

@@ -6,7 +6,7 @@
  * have a fixed size, which is part of the charge for a connection and is enough
  * for a local network.  While a user transfers much data over a longer
  * distance, a buffer is enlarged with memory that nobody else wants.  See
- * "Socket buffers" in doc/design/memory.md.
+ * "Socket buffers" in doc/internals/design/memory.md.
  *
  * A socket that is closed normally keeps its output for minutes, although it is
  * no longer charged to anybody.  A socket with much output is therefore reset,

@@ -5,7 +5,7 @@
  *  GET /, /main.js ...   a file of the page
  *  POST /login, /sql     webcall.c
  *
- * Three things keep other web pages out (doc/design/web.md):
+ * Three things keep other web pages out (doc/internals/design/web.md):
  *
  *  Host      Without TLS it must be a name of this server.  Otherwise a page
  *            could reach the server under its own name (DNS rebinding).

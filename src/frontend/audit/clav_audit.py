@@ -6,7 +6,7 @@
 A piece is a run of lines whose hashes fit, and a chain is made of pieces that
 continue each other, so the files may come in any order.  Two checkpoints that
 follow each other in a chain may vouch for the period between them.  All other
-time is unknown, whatever the reason is (doc/design/audit.md).
+time is unknown, whatever the reason is (doc/internals/design/audit.md).
 
 Times are kept as the server writes them, because those texts sort by time.
 """
@@ -91,7 +91,7 @@ class Query:
 
 @dataclasses.dataclass(slots=True)
 class Checkpoint:
-    """doc/audit.md describes the fields."""
+    """doc/reference/audit-events.md describes the fields."""
 
     member: str
     members: tuple  # of (id, name)

@@ -1,6 +1,7 @@
 /*
  * check.c
- *    clav_check: verifies a stopped data directory (doc/inspecting.md).
+ *    clav_check: verifies a stopped data directory
+ *    (doc/reference/inspecting.md).
  *
  * Only the server's own code can tell whether a server would start.  That code
  * writes, for example to install a snapshot, and it ends the process when

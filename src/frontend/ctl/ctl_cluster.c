@@ -921,7 +921,7 @@ static void
 print_web_steps(void)
 {
 	printf("to open the web console, a browser must trust %s/ca.crt%s;\n"
-		   "  see \"Certificates for the browser\" in web.md\n",
+		   "  see \"Certificates for the browser\" in access/web.md\n",
 		   cluster.admin,
 		   cluster.web_needs_certificate ?
 			   ", and must also present a client certificate" :
@@ -937,7 +937,7 @@ print_revocation(const char *name)
 
 	if (ctl_exists(path))
 		printf(
-			"the host of %s can download snapshots until you revoke %s (certificates.md)\n",
+			"the host of %s can download snapshots until you revoke %s (access/certificates.md)\n",
 			name, path);
 }
 
@@ -960,7 +960,7 @@ print_start(const CtlMember *member)
 	const char *dir = path_of(cluster.dir, member->name);
 
 	if (cluster.is_for_systemd)
-		printf("  on %s: see \"Start the members\" in production.md\n",
+		printf("  on %s: see \"3. Start the members\" in production.md\n",
 			   member->host);
 	else
 		printf("  clav_ctl start -%c %s -l %s.log\n",

@@ -355,7 +355,7 @@ check_existing_data(const CtlOptions *options)
 		return;
 	if (datadir_has(dir, MARKER_FILE) || datadir_has(dir, SETTINGS_FILE))
 		ctl_fail(
-			"%s belongs to an unencrypted server; to convert it, follow \"Encrypting a running cluster\" in encryption.md",
+			"%s belongs to an unencrypted server; to convert it, follow \"Encrypting a running cluster\" in administration/encryption.md",
 			dir);
 	ctl_peek_settings(options);
 	if (etcddir_exists(dir) && !guc_encrypt_existing_data)

@@ -134,10 +134,10 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 	policy.shares_host = shares_host;
 	buf_printf(
 		&rules,
-		"# Keep this file identical on all members.  See hba.md for the format.\n"
+		"# Keep this file identical on all members.  See access/hba.md for the format.\n"
 		"# TYPE   USER  ADDRESS  METHOD  OPTIONS\n"
 		"console  root  local    peer    map=operators\n"
-		"# Add rules for identity providers here; see identity-providers.md.\n");
+		"# Add rules for identity providers here; see access/identity-providers.md.\n");
 	if (options->with_web)
 		buf_printf(&rules, "console  all   all      " PASSWORD_OR_CERT "\n");
 	if (!options->with_passwords)

@@ -19,7 +19,7 @@
 #define PEM_CHAIN_SUFFIX "-chain.crt"
 
 /* for messages about a CA whose key clav_ctl does not have */
-#define PEM_EXTERNAL_HINT "see \"An external CA\" in certificates.md"
+#define PEM_EXTERNAL_HINT "see \"An external CA\" in access/certificates.md"
 
 /* a CA; an external one has only `trusted`, and cannot sign */
 typedef struct Pair

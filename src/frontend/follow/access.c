@@ -396,7 +396,7 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 	}
 	report_add(
 		CHANGE_CLOSES,
-		"compacting needs the role root or clav_compact, and listing members or granting leases needs a user; this matters if your etcd release does not check these calls (see api.md)");
+		"compacting needs the role root or clav_compact, and listing members or granting leases needs a user; this matters if your etcd release does not check these calls (see applications/api.md)");
 	for (uint32_t i = 0; (role = auth_predefined_role(i)).len > 0; i++)
 	{
 		NameList users = {0};

@@ -321,5 +321,5 @@ print_help(FILE *out)
 		"  -h, --help          show this help\n"
 		"  -V, --version       show the version\n"
 		"\n"
-		"doc/migration.md describes the procedure.\n");
+		"doc/administration/migration.md describes the procedure.\n");
 }

@@ -1,6 +1,6 @@
 /*
  * logdump.c
- *    clav_logdump: prints the raft log (doc/inspecting.md).
+ *    clav_logdump: prints the raft log (doc/reference/inspecting.md).
  *
  * reader.c delivers the entries, filter.c chooses among them, and describe.c
  * makes a line of each.  This file has the options and the statistics.

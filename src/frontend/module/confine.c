@@ -2,7 +2,8 @@
  * confine.c
  *    Collects what a module declares, and confines its process to that.
  *
- * The sandbox consists of three parts of utils/sandbox (doc/design/modules.md):
+ * The sandbox consists of three parts of utils/sandbox
+ * (doc/internals/design/modules.md):
  *
  *  landlock.c        allows reading below some directories, and some TCP ports
  *  broker.c          opens the declared files, which Landlock does not allow

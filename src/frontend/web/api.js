@@ -4,7 +4,7 @@
  *
  * The token is in a variable of this file, so it is gone with the last tab.  A
  * new tab asks the others for it.  Only during a reload is it in sessionStorage
- * (doc/design/web.md).
+ * (doc/internals/design/web.md).
  */
 import {el, put} from './dom.js';
 

@@ -15,7 +15,8 @@
  * (authn/sessiontoken.h).  Withdrawals in the replicated state need no such
  * step, because authorize() refuses the identity itself.
  *
- * See doc/design/tokens.md.  Thread: any, unless a function says otherwise.
+ * See doc/internals/design/tokens.md.  Thread: any, unless a function says
+ * otherwise.
  */
 #ifndef AUTHN_SESSIONAUTH_H
 #define AUTHN_SESSIONAUTH_H

@@ -28,7 +28,7 @@
 
 /*
  * What a request presents.  If it has a token, the token alone decides, even an
- * empty or invalid one (doc/reference/etcd-auth.md 3).
+ * empty or invalid one (doc/internals/etcd-auth.md 3).
  */
 typedef struct Credentials
 {
@@ -37,7 +37,7 @@ typedef struct Credentials
 	Bytes common_name; /* the user of the connection; empty: none */
 } Credentials;
 
-/* The rows of the table in doc/credentials.md. */
+/* The rows of the table in doc/access/credentials.md. */
 typedef enum CredentialState
 {
 	CREDENTIAL_VALID,

@@ -5,7 +5,7 @@
  * A token is "<random>.i<index>": 22 letters and digits, and the log index of
  * its login.  The store holds the SHA-256 of the random part, never the token
  * (authstore/simpletoken.h).  The prefix "i" makes etcd reject the token at
- * once, instead of waiting for that index (doc/design/tokens.md).
+ * once, instead of waiting for that index (doc/internals/design/tokens.md).
  *
  * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
  * The checksum tells a token that has ended from a password of the same form.

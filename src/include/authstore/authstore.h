@@ -16,7 +16,7 @@
  * Earlier tokens and new logins with the old password have that revision, so
  * exactly these become invalid when the old password is discarded.
  *
- * Rules and errors: doc/reference/etcd-auth.md 1, 2, 6, 7.
+ * Rules and errors: doc/internals/etcd-auth.md 1, 2, 6, 7.
  */
 #ifndef AUTHSTORE_AUTHSTORE_H
 #define AUTHSTORE_AUTHSTORE_H
@@ -154,7 +154,7 @@ extern Bytes auth_predefined_role(uint32_t i);
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
 
-/* a range that a permission may have (doc/reference/etcd-auth.md 5) */
+/* a range that a permission may have (doc/internals/etcd-auth.md 5) */
 extern bool auth_range_is_valid(const KeyRange *range);
 
 /* The arrays are in mcx; names and keys borrow from the entry. */

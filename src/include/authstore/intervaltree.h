@@ -55,7 +55,7 @@ extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges,
  * Do the ranges of several trees together cover this range without a gap?
  * Ranges that touch count together; a grant of the key k reaches to k + 0x00.
  * An empty range (begin not before end) is covered if its begin is, as in etcd
- * (doc/reference/etcd-auth.md 5).
+ * (doc/internals/etcd-auth.md 5).
  */
 extern bool intervaltree_union_covers(const IntervalTree *const *trees,
 									  uint32_t n, const KeyRange *range);

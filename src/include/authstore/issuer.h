@@ -4,7 +4,8 @@
  *
  * Each JWT names the random id of the cluster that signed it.  The id is
  * replicated, but no backup contains it, so a restored cluster chooses a new
- * one and refuses the tokens of its predecessor.  See doc/design/jwt.md.
+ * one and refuses the tokens of its predecessor.  See
+ * doc/internals/design/jwt.md.
  */
 #ifndef AUTHSTORE_ISSUER_H
 #define AUTHSTORE_ISSUER_H

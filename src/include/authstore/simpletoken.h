@@ -11,7 +11,7 @@
  *
  * The authenticators measure idle time, and say through the log what has been
  * used and what has expired (authn/authenticator/token_ttl.c).
- * doc/design/tokens.md has the reasons.
+ * doc/internals/design/tokens.md has the reasons.
  */
 #ifndef AUTHSTORE_SIMPLETOKEN_H
 #define AUTHSTORE_SIMPLETOKEN_H

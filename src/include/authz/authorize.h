@@ -6,7 +6,7 @@
  * with the same list, on the state that the operation changes.  A kind of
  * request without a row in rpclist.h is refused before it gets here.
  *
- * Order of checks: doc/reference/etcd-auth.md 8.
+ * Order of checks: doc/internals/etcd-auth.md 8.
  */
 #ifndef AUTHZ_AUTHORIZE_H
 #define AUTHZ_AUTHORIZE_H

@@ -6,7 +6,7 @@
  *
  *  opens   clients can do more without it
  *  list    the function of backup/etcdloss.c that finds it in a snapshot
- *  title   its row in "What is lost in etcd" of doc/migration.md
+ *  title   its row in "What is lost in etcd" of doc/administration/migration.md
  *
  * No include guard: expanded where needed.
  */

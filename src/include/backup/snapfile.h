@@ -2,7 +2,7 @@
  * snapfile.h
  *    The snapshot file: what Maintenance.Snapshot streams, and a restore reads.
  *
- * It is a file of etcd (doc/reference/etcd-files.md): a bbolt database followed
+ * It is a file of etcd (doc/internals/etcd-files.md): a bbolt database followed
  * by its SHA-256.  One more bucket has what etcd cannot keep; ownbucket.h draws
  * it.
  */

@@ -3,7 +3,8 @@
  *    Who made a change, and when.
  *
  * Versions of keys and the history of permissions have one.  It is a label for
- * people, and no decision of apply depends on it.  See doc/design/history.md.
+ * people, and no decision of apply depends on it.  See
+ * doc/internals/design/history.md.
  */
 #ifndef COMMON_ATTRIBUTION_H
 #define COMMON_ATTRIBUTION_H

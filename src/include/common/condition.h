@@ -4,7 +4,7 @@
  *    (conditionlist.h), and that of its cluster.
  *
  * Code that detects a fault only reports a condition.  Code that reacts to
- * faults asks for an effect.  See doc/design/localfaults.md.
+ * faults asks for an effect.  See doc/internals/design/localfaults.md.
  */
 #ifndef COMMON_CONDITION_H
 #define COMMON_CONDITION_H
@@ -77,7 +77,7 @@ typedef struct MemberCondition
 	const char *service;	 /* "full", "partial" or "none" */
 	const char *state;		 /* "ready" if there is no condition */
 	const char *reason;		 /* a clause; NULL if there is no condition */
-	const char *runbook;	 /* "chapter.md#section"; likewise */
+	const char *runbook;	 /* "CHAPTER#section"; likewise */
 } MemberCondition;
 
 /* numbers of voters */

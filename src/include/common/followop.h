@@ -2,8 +2,9 @@
  * followop.h
  *    What clav_follow sends to a cluster that follows an etcd, and its encoding.
  *
- * The same bytes are in the request and in the log entry.  doc/design/follow.md
- * describes the protocol, and state/follow/follow.c has its rules.
+ * The same bytes are in the request and in the log entry.
+ * doc/internals/design/follow.md describes the protocol, and
+ * state/follow/follow.c has its rules.
  */
 #ifndef COMMON_FOLLOWOP_H
 #define COMMON_FOLLOWOP_H

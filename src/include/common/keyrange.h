@@ -7,7 +7,7 @@
  * time this was a security advisory.  Here the pair becomes a KeyRange when the
  * request arrives, and the same KeyRange is authorized and executed.
  *
- * Rules (doc/reference/etcd-api.md 6): range_end empty or absent: the single
+ * Rules (doc/internals/etcd-api.md 6): range_end empty or absent: the single
  * key.  range_end = one byte 0x00: all keys >= key.  Else
  * [key, range_end), empty if key >= range_end.
  */

@@ -13,7 +13,7 @@
  * that this is true in all comparisons, and so that keys are sorted as in etcd.
  *
  * People get an escape string instead, E'/a\x00b', which they can paste into a
- * statement as it is (doc/design/console.md).
+ * statement as it is (doc/internals/design/console.md).
  */
 #ifndef COMMON_KEYTEXT_H
 #define COMMON_KEYTEXT_H

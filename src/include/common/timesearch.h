@@ -10,7 +10,8 @@
  *  - the two times next to the cut are in order with all other confirmed times,
  *    give or take CLOCK_TOLERANCE_MS.
  *
- * RESTORE and clav_restore share this rule.  See doc/design/history.md.
+ * RESTORE and clav_restore share this rule.  See
+ * doc/internals/design/history.md.
  */
 #ifndef COMMON_TIMESEARCH_H
 #define COMMON_TIMESEARCH_H

@@ -1,7 +1,8 @@
 /*
  * memberrequest.h
  *    A request of the console to the admin worker of a member: a page of the
- *    rows of a table, or the end of a session (doc/design/console.md).
+ *    rows of a table, or the end of a session
+ *    (doc/internals/design/console.md).
  *
  * The reply is an SQLSTATE.  After "00000" a page of rows may follow
  * (console/memberrows.h), after any other the reason.

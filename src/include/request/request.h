@@ -419,7 +419,7 @@ struct Request
 /*
  * While this is true, nothing of the request may leave the backend: no record
  * for the raft worker, no service call, no message and no response
- * (doc/design/audit.md).
+ * (doc/internals/design/audit.md).
  */
 static inline bool
 request_awaits_audit(const Request *req)

@@ -6,7 +6,7 @@
  *
  * An RPC that is not listed, or whose handler is NULL, is answered with
  * Unimplemented.  The handler passes the permissions that the RPC needs
- * (doc/reference/etcd-auth.md 9) to request_authorize(); request/ answers no
+ * (doc/internals/etcd-auth.md 9) to request_authorize(); request/ answers no
  * request for which this was not called.
  *
  * No include guard: expanded where needed.

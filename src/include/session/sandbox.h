@@ -10,7 +10,7 @@
 
 /* what the operator can do if sandbox_prepare() fails */
 #define SANDBOX_HINT \
-	"To start the server anyway, use --backend-sandbox=false; doc/security.md describes the consequences."
+	"To start the server anyway, use --backend-sandbox=false; doc/access/security.md describes the consequences."
 
 /*
  * Postmaster, before the first fork: make the filter, and try it in a child.

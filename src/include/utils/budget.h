@@ -6,7 +6,7 @@
  *                                          | store -->    <-- backends   |
  *
  * The store and the backends share the pool, and the store has precedence.  See
- * doc/design/memory.md.
+ * doc/internals/design/memory.md.
  */
 #ifndef UTILS_BUDGET_H
 #define UTILS_BUDGET_H

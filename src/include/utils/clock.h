@@ -63,8 +63,8 @@ typedef struct ClockBounds
 
 #define CLOCK_UNBOUNDED_MS (INT64_MAX / 2)
 /*
- * Clocks that differ by no more than this agree (doc/history.md, "Clocks"). The
- * alert ClavigerClocksDiffer has the same threshold.
+ * Clocks that differ by no more than this agree (doc/access/history.md,
+ * "Clocks"). The alert ClavigerClocksDiffer has the same threshold.
  */
 #define CLOCK_TOLERANCE_MS 1000
 

@@ -1,6 +1,7 @@
 /*
  * confine.h
- *    Confines a process with Landlock and seccomp (doc/design/sandbox.md).
+ *    Confines a process with Landlock and seccomp
+ *    (doc/internals/design/sandbox.md).
  */
 #ifndef UTILS_CONFINE_H
 #define UTILS_CONFINE_H

@@ -4,7 +4,7 @@
  *
  *  ERR(symbol, gRPC code, HTTP status, SQLSTATE, effect, limit, text)
  *
- * The texts are API (doc/reference/etcd-api.md 4): clients compare
+ * The texts are API (doc/internals/etcd-api.md 4): clients compare
  * them.  HTTP statuses follow the gRPC code (section 11).  A code is chosen
  * for what the client can do about it.  Nothing on disk or wire holds the
  * numbers of the symbols.

@@ -80,7 +80,7 @@ extern bool guc_peek_for_etcd(int argc, char **argv, char *error,
 
 /* completes "move it", in messages about configuration in a data directory */
 #define GUC_MOVE_HINT \
-	"as described under \"Moving the configuration\" in doc/operations.md"
+	"as described under \"Moving the configuration\" in doc/administration/operations.md"
 
 /*
  * If the data directory is encrypted, or has_key: does it contain no
@@ -214,7 +214,7 @@ extern bool guc_is_yaml(const char *text);
 extern void guc_print_help(FILE *out);
 /* every setting with its text as comment and its default commented out */
 extern void guc_print_sample(FILE *out);
-/* doc/settings.md */
+/* doc/reference/settings.md */
 extern void guc_print_manual(FILE *out);
 
 /* derived */

@@ -16,8 +16,8 @@
  * name is etcd's flag with underscores; --flag-name, CLAVIGER_FLAG_NAME,
  * ETCD_FLAG_NAME and flag_name in claviger.conf are the same setting, in this
  * order of strength.  The variable is guc_<name>.  "when": GUC_START (only at
- * start) or GUC_RELOAD (also on reload).  The sample file and doc/settings.md
- * are made from this list.
+ * start) or GUC_RELOAD (also on reload).  The sample file and
+ * doc/reference/settings.md are made from this list.
  *
  * No include guard: expanded where needed.  The last six of the kinds above may
  * be left undefined by a file that does not need them.

@@ -6,7 +6,7 @@
  *
  * The setting is NULL for a fixed limit.  The level is WARNING if the server
  * lacks a resource or the client gets no error, and otherwise INFO.
- * doc/hostile-input.md describes the main ones.
+ * doc/reference/limits.md describes the main ones.
  *
  * No include guard: expanded where needed.
  */

@@ -33,7 +33,7 @@ schedulerName: {{ quote . }}
 {{- $image := .Values.image }}
 {{- $version := $image.digest | empty | ternary (print ":" ($image.tag | default .Chart.AppVersion)) (print "@" $image.digest) }}
 {{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
-image: "{{ required "set image.repository (doc/kubernetes.md)" $image.repository }}{{ $version }}"
+image: "{{ required "set image.repository (doc/administration/kubernetes.md)" $image.repository }}{{ $version }}"
 imagePullPolicy: {{ $image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {{ include "claviger.union" (list $restricted .Values.containerSecurityContext) }}

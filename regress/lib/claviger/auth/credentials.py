@@ -2,8 +2,8 @@
 to try them.
 
 t/authn/credential_matrix.t and clients/go_credentials.t combine them with
-requests.  Each event declares which row of the rule in doc/credentials.md it
-stands for, and which credentials it concerns.
+requests.  Each event declares which row of the rule in
+doc/access/credentials.md it stands for, and which credentials it concerns.
 """
 
 import collections

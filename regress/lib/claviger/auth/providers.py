@@ -1,5 +1,5 @@
-"""Stand-ins for the sources of identity in doc/identity-providers.md, at the
-hosts and ports printed there.
+"""Stand-ins for the sources of identity in doc/access/identity-providers.md, at
+the hosts and ports printed there.
 
 The test needs its own network and mounts, and calls set_up_hosts() first.  The
 files that the chapter keeps in /etc/claviger are in the scratch directory.

@@ -1,5 +1,5 @@
 """The real products behind the stand-ins of providers.py, set up as
-doc/identity-providers.md describes."""
+doc/access/identity-providers.md describes."""
 
 import contextlib
 import json
@@ -59,7 +59,7 @@ def commands(program):
     """The chapter's indented blocks that call the program."""
     return re.findall(
         r'\n    (%s .*\n(?:    .*\n)*)' % program,
-        document.read('identity-providers.md'),
+        document.read('access/identity-providers.md'),
     )
 
 

@@ -17,7 +17,7 @@ from google.protobuf import json_format
 import claviger
 from claviger.client.rpc import RPCS, Calls, message_of, rpc_of
 
-# the HTTP status of each gRPC code (doc/reference/etcd-api.md 11)
+# the HTTP status of each gRPC code (doc/internals/etcd-api.md 11)
 HTTP_STATUS = [
     200,
     499,

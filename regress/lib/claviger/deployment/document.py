@@ -1,4 +1,4 @@
-"""Runs the commands of a document as they stand there.
+"""Runs the commands of a document as they stand there, and follows its links.
 
 A document has commands in indented blocks, or transcripts in blocks of the kind
 "console".  In a transcript a command begins with "$ ", and includes its
@@ -6,6 +6,7 @@ here-document.  The other lines are its output, in which "..." stands for any
 text.
 """
 
+import glob
 import os
 import re
 import subprocess
@@ -47,6 +48,33 @@ def blocks(name, heading):
         textwrap.dedent(block)
         for block in re.findall(r'(?:^    .*\n)+', section, re.M)
     ]
+
+
+def anchor(heading):
+    """The part of a link after "#" that leads to this heading."""
+    return re.sub(r'[-\s]+', '-', re.sub(r'[^\w\s-]', '', heading).lower())
+
+
+def anchors(text):
+    """The anchor of each heading in a chapter, in order."""
+    prose = re.sub(r'(?ms)^ *```.*?^ *```', '', text)
+    return [anchor(heading) for heading in re.findall(r'(?m)^#+ (.*)', prose)]
+
+
+def dead_links(directory):
+    """Each Markdown link that leads to no file or heading, in the manual of the
+    source tree or of an installation."""
+    for page in glob.glob('%s/**/*.md' % directory, recursive=True):
+        with open(page) as file:
+            links = re.findall(r'\]\(([^)\s:#]*)#?([^)\s:]*)\)', file.read())
+        for name, section in links:
+            target = os.path.join(os.path.dirname(page), name) if name else page
+            if not os.path.isfile(target):
+                yield '%s: %s' % (page, name)
+            elif section:
+                with open(target) as file:
+                    if section not in anchors(file.read()):
+                        yield '%s: %s#%s' % (page, name, section)
 
 
 def examples(text):
@@ -151,9 +179,11 @@ class Shell:
 
 
 def start_with_certificates(shell):
-    """The first steps of certificates.md, and authentication.  Later commands
-    have its variables, and CA_FUNCTIONS."""
-    start, variables = blocks('certificates.md', 'The first certificates')
+    """The first steps of access/certificates.md, and authentication.  Later
+    commands have its variables, and CA_FUNCTIONS."""
+    start, variables = blocks(
+        'access/certificates.md', 'The first certificates'
+    )
     shell.run(start)
     shell.preamble = variables + CA_FUNCTIONS
     shell.run('etcdctl user add root:lost; etcdctl auth enable')

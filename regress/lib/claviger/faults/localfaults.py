@@ -15,7 +15,7 @@ HOUR = 3600
 # grpc-go notices a silent connection only after the keepalive interval and
 # timeout of traffic.go
 KEEPALIVE_SECONDS = 13
-# doc/design/health.md
+# doc/internals/design/health.md
 STALL_SECONDS = 5
 
 
@@ -296,7 +296,7 @@ class MissedKeyRotation(Fault):
     not been given.
 
     The victims cannot tell this from a rotation in progress, so they reject
-    those tokens (doc/design/localfaults.md).
+    those tokens (doc/internals/design/localfaults.md).
     """
 
     spares_own_clients = False
@@ -437,7 +437,7 @@ class Corruption(Fault):
 
     def remove(self, cluster, victims):
         """A minority repairs itself.  Otherwise, "After the alarm CORRUPT" in
-        doc/cluster.md applies."""
+        doc/administration/health.md applies."""
         for member in (
             victims[: len(cluster) // 2]
             if len(victims) > len(cluster) // 2

@@ -1,4 +1,4 @@
-"""The checkpoints of an audit log (doc/audit.md)."""
+"""The checkpoints of an audit log (doc/access/audit.md)."""
 
 import contextlib
 import datetime

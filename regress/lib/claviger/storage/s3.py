@@ -20,6 +20,6 @@ def start(shell, address):
         {RCLONE} serve s3 s3 --addr {address} --auth-key KEY_ID,SECRET_KEY >s3.log 2>&1 &
         curl -s --noproxy '*' --retry 60 --retry-delay 1 --retry-connrefused http://{address}'''
     )
-    return document.blocks('install.md', 'Object storage')[0].replace(
-        'https://s3.example.org', 'http://' + address
-    )
+    return document.blocks('administration/backup.md', 'Object storage')[
+        0
+    ].replace('https://s3.example.org', 'http://' + address)

@@ -196,7 +196,7 @@ func (r *resident) trespass(ctx context.Context) {
 }
 
 // The tasks take turns.  If they were drawn at random, the watch stream's token would sometimes be
-// idle until it expired, and the client does not renew that token (doc/clients.md).
+// idle until it expired, and the client does not renew that token (doc/applications/clients.md).
 func (r *resident) run() {
 	first := rand.Intn(4)
 	repeat(r.stop, func(n int) {

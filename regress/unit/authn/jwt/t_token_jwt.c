@@ -1129,7 +1129,7 @@ test_keys_refused(void **state)
 	}
 }
 
-/* the three steps of doc/design/jwt.md, on two members */
+/* the three steps of doc/internals/design/jwt.md, on two members */
 static void
 test_keys_are_exchanged(void **state)
 {

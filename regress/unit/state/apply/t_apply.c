@@ -658,7 +658,7 @@ test_revoked_in_the_same_batch(void **state)
 
 /*
  * An operation of a nested transaction needs its right also in the branch that
- * will not run (doc/reference/etcd-auth.md 9).
+ * will not run (doc/internals/etcd-auth.md 9).
  */
 static void
 test_right_in_nested_txn(void **state)

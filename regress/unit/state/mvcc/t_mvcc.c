@@ -1387,7 +1387,7 @@ test_limits_with_long_history(void **state)
 	assert_null(store_check());
 }
 
-/* a new store counts as compacted at -1 (doc/reference/etcd-data.md 5) */
+/* a new store counts as compacted at -1 (doc/internals/etcd-data.md 5) */
 static void
 test_compact_fresh(void **state)
 {

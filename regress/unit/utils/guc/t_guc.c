@@ -1591,7 +1591,7 @@ test_prints(void **state)
 	f = open_memstream(&text, &size);
 	guc_print_manual(f);
 	fflush(f);
-	assert_non_null(strstr(text, "| `--heartbeat-interval` | `100` | "
+	assert_non_null(strstr(text, "| `heartbeat_interval` | `100` | "
 								 "ms, 1 to 50000 | start |"));
 	assert_non_null(strstr(text, "| `--max-wals` | "));
 	assert_non_null(strstr(text, "| `--log-output` | same as `log_outputs` |"));

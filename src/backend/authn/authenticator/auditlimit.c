@@ -10,7 +10,7 @@
  * client has used up its share, that is, has added as much as is still free.
  * So a client leaves about half of what it has found.  The refusals of all
  * clients without a user then count as those of one client.  See
- * doc/design/audit.md.
+ * doc/internals/design/audit.md.
  *
  * Otherwise no two clients share a bucket, because a flood by one would hide
  * the other.  When there are too many clients, the one that has been quiet for

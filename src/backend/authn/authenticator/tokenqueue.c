@@ -3,10 +3,10 @@
  *    The order in which the authenticator checks tokens.
  *
  * Any client can send forged JWTs, and each takes the main thread about a
- * millisecond for each key (doc/design/jwt.md).  So requests about tokens wait
- * in a fair queue (loginqueue.h), in which client addresses take turns.  The
- * thread works on that queue in short time slices, and serves logins and
- * modules between them.
+ * millisecond for each key (doc/internals/design/jwt.md).  So requests about
+ * tokens wait in a fair queue (loginqueue.h), in which client addresses take
+ * turns.  The thread works on that queue in short time slices, and serves
+ * logins and modules between them.
  *
  * The queue needs no limit, because a process slot has one request in each
  * channel at a time.

@@ -146,7 +146,7 @@ hba_claims_check_change(const StoreVersion *v, const Hba *old, Buf *warning,
 			continue;
 		is_safe = errtext_fail(
 			error, error_size,
-			"%s would let another source log in as the stored user %s, who has the role %s: run REVOKE %s FROM %s first (to shut out a source without that, see \"Changing the owner of a name\" in hba.md)",
+			"%s would let another source log in as the stored user %s, who has the role %s: run REVOKE %s FROM %s first (to shut out a source without that, see \"Changing the owner of a name\" in access/hba.md)",
 			hba_current() == NULL ?
 				"the lack of " HBA_FILE :
 				mcx_printf(mcx, HBA_FILE " line %d", rule->line),

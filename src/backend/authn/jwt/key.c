@@ -6,9 +6,9 @@
  * For that the private key makes one signature, and its public key verifies it.
  *
  * The file of pub-key may hold several public keys, so that good tokens stay
- * valid while keys are exchanged (doc/design/jwt.md).  A certificate must come
- * first, and is then the only key: the certificates after it are its chain, and
- * a certificate authority must not be able to sign tokens.
+ * valid while keys are exchanged (doc/internals/design/jwt.md).  A certificate
+ * must come first, and is then the only key: the certificates after it are its
+ * chain, and a certificate authority must not be able to sign tokens.
  */
 #include "server.h"
 

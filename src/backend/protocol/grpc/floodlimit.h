@@ -4,7 +4,7 @@
  *
  * There is a token bucket for each kind of frame.  Time refills it; for kinds
  * that honest clients send in reaction to the server, frames of the server do
- * so too.  Pings are also counted as gRPC servers do (doc/reference/etcd-api.md
+ * so too.  Pings are also counted as gRPC servers do (doc/internals/etcd-api.md
  * 9).  No clock and no I/O in here.
  */
 #ifndef PROTOCOL_GRPC_FLOODLIMIT_H

@@ -452,7 +452,7 @@ collect_for_web(GrpcStream *stream, Bytes name, Bytes value)
 
 /* ---- checks of the headers; false: refused ---- */
 
-/* what makes it no gRPC call at all (doc/reference/etcd-api.md 1) */
+/* what makes it no gRPC call at all (doc/internals/etcd-api.md 1) */
 static bool
 check_head(GrpcStream *stream)
 {

@@ -8,7 +8,7 @@
  * for a stream one line {"result":...} for each message.
  *
  * A unary call takes the first object of the body and ignores the rest; an
- * empty body is an empty message (doc/reference/etcd-api.md 10).  The objects
+ * empty body is an empty message (doc/internals/etcd-api.md 10).  The objects
  * of a bidirectional stream are messages as they come; the end of the body
  * closes the client's half.  Over a WebSocket a unary call runs when its object
  * is complete, and the response is only what would be the body: there is no
@@ -724,7 +724,7 @@ respond(GatewayCall *call, int http_status, Bytes body)
 
 /* ---- small things ---- */
 
-/* The HTTP status for a code of gRPC (doc/reference/etcd-api.md 11). */
+/* The HTTP status for a code of gRPC (doc/internals/etcd-api.md 11). */
 static int
 http_status_of(int grpc_code)
 {

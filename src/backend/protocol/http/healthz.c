@@ -2,7 +2,7 @@
  * healthz.c
  *    /health, /livez, /readyz: can this member work?
  *
- * The pages are those of etcd (doc/reference/etcd-api.md 13).  The
+ * The pages are those of etcd (doc/internals/etcd-api.md 13).  The
  * linearizable read always goes through the queue of the raft worker, even
  * where other reads are local; so the check fails if the worker hangs.  It
  * must succeed within READ_TIMEOUT_MS.

@@ -4,7 +4,7 @@
  *    Prometheus.
  *
  * Names are etcd's where they mean the same, claviger_... otherwise
- * (doc/operations.md, Health and metrics).  Everything comes from shared
+ * (doc/monitoring.md, "Metrics").  Everything comes from shared
  * memory, one pinned version for all that concerns the store; no user name, key
  * or token is in it.
  *

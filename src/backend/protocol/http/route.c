@@ -9,7 +9,7 @@
  *  /version             here
  *  everything else      404
  *
- * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
+ * Two checks come first, as in etcd (doc/internals/etcd-api.md 12).  Without
  * TLS the Host is checked against host_whitelist, or a web page could reach the
  * server under a host name of its own (DNS rebinding).  Unlike in etcd,
  * loopback listeners check the Host without that setting too, except on the
@@ -215,7 +215,7 @@ check_host(HttpExchange *x)
 /*
  * With TLS the browser compares the host with the certificate.  Only the
  * operator knows all names of an address other than loopback.  A listener for
- * metrics ignores the whitelist, as in etcd (doc/design/http.md).
+ * metrics ignores the whitelist, as in etcd (doc/internals/design/http.md).
  */
 static bool
 is_allowed_host(const HttpExchange *x)

@@ -195,11 +195,11 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	if (archive_format_problem(&open.reader) != NULL)
 	{
 		if (!scan->choice.skips_other_formats)
-			elog_fatal_hint(NULL, "See \"Messages\" in doc/upgrade.md.",
-							"\"%s\" has archive format %" PRIu32
-							", which is %s",
-							file->path, open.reader.format,
-							archive_format_problem(&open.reader));
+			elog_fatal_hint(
+				NULL, "See \"Messages\" in doc/administration/upgrade.md.",
+				"\"%s\" has archive format %" PRIu32 ", which is %s",
+				file->path, open.reader.format,
+				archive_format_problem(&open.reader));
 	}
 	else if (!is_open || open.reader.header.timeline != file->name.timeline ||
 			 open.reader.header.first_index != file->name.first_index)

@@ -15,7 +15,7 @@
  * With initial_cluster_state "new", a member does not wait for replies, as in
  * etcd.  So the loss of its data is not noticed while no other member replies.
  * With "auto" it founds a cluster only if all others reply that they have no
- * data either (doc/design/cluster.md).
+ * data either (doc/internals/design/cluster.md).
  */
 #include "server.h"
 
@@ -145,7 +145,7 @@ join_detect_new(const InitialCluster *first, uint64_t cluster_id)
 			elog_write(
 				LOG_LEVEL_WARNING,
 				"The data directory is empty.  A new cluster needs all members of initial_cluster, and an existing one needs a leader.",
-				"If most members have lost their data, see \"Loss of the quorum\" in doc/cluster.md.",
+				"If most members have lost their data, see \"Loss of the quorum\" in doc/administration/cluster.md.",
 				"waiting for other members: %s", reason);
 		}
 		usleep(PAUSE_MS * 1000);

@@ -5,7 +5,8 @@
  * Each volume has a reserve (storage/tables/reserve.c) with the space that the
  * member needs to store what it has acknowledged, and then to delete all keys
  * and compact.  The raft log and the backlog get a share of the available
- * space, so they shrink as the volume fills up.  See doc/design/disk.md.
+ * space, so they shrink as the volume fills up.  See
+ * doc/internals/design/disk.md.
  *
  * The persist thread measures as it writes, so the tables cannot outrun the
  * measurements.  The rusage thread also measures once a second, to notice other

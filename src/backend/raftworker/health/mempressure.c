@@ -18,7 +18,7 @@
  * (utils/budget.h).
  *
  * All of this is local to the member, and changes the effect of no entry.  See
- * doc/design/memory.md.
+ * doc/internals/design/memory.md.
  *
  * Thread: apply, unless a function says otherwise.
  */

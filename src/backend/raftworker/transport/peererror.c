@@ -41,8 +41,9 @@ static const struct
 	const char *reason;
 	const char *hint;
 } refusals[] = {
-	[WIRE_OTHER_FORMAT] = {"the two members have no data format in common",
-						   "See \"Messages\" in doc/upgrade.md."},
+	[WIRE_OTHER_FORMAT] =
+		{"the two members have no data format in common",
+		 "See \"Messages\" in doc/administration/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] =
 		{"cluster ID mismatch",
 		 "Compare --initial-cluster, --initial-cluster-token, --initial-auth and --initial-permissions-file: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with different values needs an empty data directory."},
@@ -114,7 +115,7 @@ peererror_report_unbound(uint64_t id, const char *reason)
 			 "the certificate of member %" PRIx64 " is not bound to it", id);
 	write_line(
 		PEERERROR_UNBOUND, NULL, what, reason,
-		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
+		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"Peer certificates\" in doc/administration/peer-security.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */

@@ -3,7 +3,7 @@
  *    Reads the headers of a request: credentials, deadline, content type, path.
  *
  * All protocols use these functions, so that gRPC and JSON treat a token alike
- * (doc/reference/etcd-api.md 1 and 2).  Other fields count towards the limits,
+ * (doc/internals/etcd-api.md 1 and 2).  Other fields count towards the limits,
  * but are not stored.
  */
 #include "server.h"

@@ -5,7 +5,7 @@
  * Apply has the last word on them, so that concurrent requests cannot
  * exceed them together.  The limit on leases comes with the entry; the limits
  * on prefixes are part of the state.
- * See doc/design/owners.md.
+ * See doc/internals/design/owners.md.
  *
  * Thread: apply.  Backends call the checks too, on a pinned version.
  */

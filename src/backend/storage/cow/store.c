@@ -641,7 +641,7 @@ probe_huge_pages(void)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			"Each connection can then need 2 MB of page tables for each GiB of data, which the memory budget does not count.",
-			"See \"Huge pages\" in doc/sizing.md for the kernel's settings.",
+			"See \"Huge pages\" in doc/administration/capacity.md for the kernel's settings.",
 			"the kernel provides no huge pages for the store");
 }
 

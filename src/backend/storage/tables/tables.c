@@ -9,7 +9,7 @@
  * No byte that a manifest covers is ever overwritten, and a file is deleted
  * only when the durable manifest does not name it.  So there is no recovery: an
  * open finds the tables of the last checkpoint, and ignores everything else.
- * See doc/design/tables.md.
+ * See doc/internals/design/tables.md.
  */
 #include "server.h"
 

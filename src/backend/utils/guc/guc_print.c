@@ -101,11 +101,12 @@ guc_print_manual(FILE *out)
 		"\n"
 		"A setting can be specified in the following places, in order of precedence:\n"
 		"\n"
-		"1. On the command line, as in `--data-dir D`.\n"
+		"1. On the command line, with hyphens in place of the underscores, as in\n"
+		"   `--data-dir D`.\n"
 		"2. In the environment, as in `CLAVIGER_DATA_DIR` or, with lower precedence,\n"
 		"   `ETCD_DATA_DIR`.\n"
 		"3. In the settings file, in libconfig syntax, as in `data_dir = \"D\";`. The\n"
-		"   server reads the file named by `--config-file`, or by default `claviger.conf`\n"
+		"   server reads the file named by `config_file`, or by default `claviger.conf`\n"
 		"   in the data directory.\n"
 		"\n"
 		"Times accept the units `ms`, `s`, `m` and `h`. Sizes accept `kB`, `MB`, `GB`,\n"
@@ -125,12 +126,12 @@ guc_print_manual(FILE *out)
 				"\n"
 				"## %s\n"
 				"\n"
-				"| Flag | Default | Unit or type, range | When | Description |\n"
+				"| Setting | Default | Unit or type, range | When | Description |\n"
 				"|---|---|---|---|---|\n",
 				entry->text);
 		if (entry->variable == NULL)
 			continue;
-		fprintf(out, "| `--%s` | ", flag_name(entry, name, sizeof(name)));
+		fprintf(out, "| `%s` | ", entry->name);
 		put_default(out, entry, "`");
 		fprintf(out, " | ");
 		put_bounds(out, entry);

@@ -69,7 +69,7 @@ guc_read_command_line(GucDraft *draft, int argc, char *const *argv,
 			(strcmp(arg, "gateway") == 0 || strcmp(arg, "grpc-proxy") == 0))
 			return guc_draft_fail(
 				draft,
-				"this program has no %s; etcd's own works in front of Claviger: run \"etcd %s start --endpoints=...\", and see doc/clients.md for the effect on permissions",
+				"this program has no %s; etcd's own works in front of Claviger: run \"etcd %s start --endpoints=...\", and see doc/applications/clients.md for the effect on permissions",
 				arg, arg);
 		if (is_end || arg[0] != '-' || arg[1] == '\0')
 			return guc_draft_fail(draft, "\"%s\" is not a valid flag", arg);

@@ -86,7 +86,7 @@ budget_divide(const BudgetInput *input)
 	/* a start has no other use for the margin */
 	budget.replay_bytes = budget.limit_bytes / MARGIN_PART;
 	budget.socket_bytes = budget.limit_bytes / MARGIN_PART;
-	/* also from the margin; see doc/design/overload.md */
+	/* also from the margin; see doc/internals/design/overload.md */
 	budget.overdraft_bytes =
 		clamp(OVERDRAFT_BYTES, budget.limit_bytes / MARGIN_PART / 2,
 			  budget.limit_bytes / MARGIN_PART);

@@ -9,7 +9,7 @@
  *
  * A name is *qualified* if it is claimed by one map only, and for one source.
  * Only a claiming line can then yield the name, and the client has the
- * roles of the stored user as well (doc/design/people.md).
+ * roles of the stored user as well (doc/internals/design/people.md).
  *
  * These functions look only at the rules, so any process can call them.
  */

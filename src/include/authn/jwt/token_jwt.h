@@ -9,8 +9,8 @@
  * Only one thread may use a provider: the main thread of the authenticator
  * does.
  *
- * claviger/jose.h does the signatures.  doc/design/jwt.md explains the checks,
- * and how keys are exchanged.
+ * claviger/jose.h does the signatures.  doc/internals/design/jwt.md explains
+ * the checks, and how keys are exchanged.
  */
 #ifndef AUTHN_JWT_TOKEN_JWT_H
 #define AUTHN_JWT_TOKEN_JWT_H

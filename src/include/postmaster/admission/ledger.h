@@ -6,7 +6,8 @@
  * The caller reports what has happened, calls ledger_decide(), and carries out
  * the actions.  The ledger does no I/O, allocates nothing and reads no clock,
  * so a simulator can drive it.  All times are milliseconds of one monotonic
- * clock, and not negative.  doc/design/overload.md explains the policy.
+ * clock, and not negative.  doc/internals/design/overload.md explains the
+ * policy.
  */
 #ifndef POSTMASTER_ADMISSION_LEDGER_H
 #define POSTMASTER_ADMISSION_LEDGER_H

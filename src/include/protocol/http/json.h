@@ -2,7 +2,7 @@
  * json.h
  *    JSON to protobuf and back, along the descriptors of the messages.
  *
- * The form is etcd's (doc/reference/etcd-api.md 10).  A request's JSON becomes
+ * The form is etcd's (doc/internals/etcd-api.md 10).  A request's JSON becomes
  * protobuf bytes, not a message, so that dispatch decodes and checks it as it
  * does for gRPC.  The JSON of a response is written directly from its protobuf
  * bytes, which saves a copy of every value.

@@ -15,7 +15,8 @@
 
 #include "raftworker/corrupt/round.h"
 
-#define CORRUPT_CHECK_HINT "See \"Members that differ\" in cluster.md."
+#define CORRUPT_CHECK_HINT \
+	"See \"Members that differ\" in administration/health.md."
 
 /* ---- hashthread.c ---- */
 

@@ -1,6 +1,7 @@
 /*
  * follow.h
- *    The state of a cluster that follows an etcd (doc/design/follow.md).
+ *    The state of a cluster that follows an etcd
+ *    (doc/internals/design/follow.md).
  */
 #ifndef STATE_FOLLOW_FOLLOW_H
 #define STATE_FOLLOW_FOLLOW_H

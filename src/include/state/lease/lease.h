@@ -19,16 +19,17 @@
  *                 |
  *                 '--expire (D <= now)--> over: a revocation goes into the log
  *
- * doc/design/leases.md explains how that is safe in a cluster.
+ * doc/internals/design/leases.md explains how that is safe in a cluster.
  *
  * A lease may point to the KvVersion itself, because it holds only the newest
  * version of a live key.  Compaction frees no version that a pinned reader
  * could see as the newest (state/mvcc/compact.c).
  *
  * Clients choose ids and may use one again, so an id and since_revision
- * together identify a lease.  RESTORE needs that (doc/design/undo.md).
+ * together identify a lease.  RESTORE needs that
+ * (doc/internals/design/undo.md).
  *
- * Rules and errors: doc/reference/etcd-data.md 7.
+ * Rules and errors: doc/internals/etcd-data.md 7.
  */
 #ifndef STATE_LEASE_LEASE_H
 #define STATE_LEASE_LEASE_H

@@ -7,7 +7,7 @@
  * fields of RangeResponse, PutResponse ...  without their header, which the
  * caller puts in front (protobuf allows fields in any order of writing).
  *
- * Rules: doc/reference/etcd-data.md 1 to 5.
+ * Rules: doc/internals/etcd-data.md 1 to 5.
  *
  * In a backend, each read of values may fail with ERR_NO_VALUE_KEY
  * (valuecipher.h).
