@@ -247,7 +247,7 @@ def test_snapshots(s):
         install -d -o claviger $d/copies; systemctl start claviger-snapshot; cmp $d/*.snap $d/copies/*.snap''',
     )
     s.check(
-        'a snapshot is restored as doc/install.md says',
+        'a snapshot is restored as doc/administration/backup.md says',
         f'''
         etcdctl --user root:secret put k spoilt
         systemctl stop claviger

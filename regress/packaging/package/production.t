@@ -456,7 +456,9 @@ with hosts() as systems:
         ssh kv2 systemctl stop claviger; mkdir -m 700 backups; ssh kv2 tar -C /var/backups/claviger -c . | tar -C backups -x
         SNAPSHOT=$(ls backups/*.snap | tail -n 1) REVISION=$(cat /root/revision)
         '''
-        + document.blocks('administration/backup.md', 'To a point in time')[0],
+        + document.blocks('administration/backup.md', 'Recovering a cluster')[
+            0
+        ],
     )
     admin.check(
         'the commands of a restore succeed',

@@ -31,7 +31,7 @@ STOP = 'for m in m1 m2 m3; do clav_ctl stop -m immediate -D c/$m; done\n'
 SAVE, RESTORE = (
     block.replace('/srv/claviger', 'c')
     for block in document.blocks(
-        'administration/backup.md', 'Restoring a cluster'
+        'administration/backup.md', 'Restoring a cluster without systemd'
     )
 )
 
@@ -201,7 +201,7 @@ def test_single_server():
     shell.run(
         'clav_ctl start -D data -l server.log; etcdctl put k saved; etcdctl snapshot save backup.db; etcdctl put k spoilt\n'
         + document.blocks(
-            'administration/backup.md', 'Saving and restoring a snapshot'
+            'administration/backup.md', 'Restoring a single server'
         )[0]
     )
     TAP.equal(

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The commands of doc/administration/encryption.md."""
+"""The commands of doc/administration/encryption.md, and then those of
+"Encrypted backups" in doc/administration/backup.md."""
 import re
 
 import claviger
@@ -12,11 +13,15 @@ SHELL = document.Shell(
     ETCDCTL_ENDPOINTS=URL,
     CLAVIGER_LISTEN_CONSOLE='unix://data/.s.PGSQL.2378',
 )
+BACKUPS = re.search(
+    r'(?ms)^## Encrypted backups$.*?^## ',
+    document.read('administration/backup.md'),
+)[0]
 output = SHELL.run(
     ''.join(
         re.findall(
             r'^```sh\n(.*?)^```',
-            document.read('administration/encryption.md'),
+            document.read('administration/encryption.md') + BACKUPS,
             re.M | re.S,
         )
     )
@@ -25,7 +30,7 @@ SHELL.run('clav_ctl stop -D data')
 TAP.like(
     output,
     r'(?s)is_encrypted.*keys rotated.*the data is encrypted.*the data is encrypted',
-    'the commands of doc/administration/encryption.md print the expected output',
+    'the commands for an encrypted server and its backups print the expected output',
 )
 TAP.like(
     SHELL.run('clav_check -D recovered --encryption-key-file new.key'),

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
-"""Backups in object storage as doc/install.md describes them, with rclone and a
-local S3 server."""
+"""Backups in object storage as doc/administration/backup.md describes them,
+with rclone and a local S3 server."""
 import glob
 import os
 import tempfile

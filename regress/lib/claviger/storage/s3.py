@@ -1,5 +1,5 @@
-"""A local S3 server, and the settings of doc/install.md with which rclone
-reaches it."""
+"""A local S3 server, and the settings of doc/administration/backup.md with
+which rclone reaches it."""
 
 from claviger.deployment import document
 from claviger.harness import conda
