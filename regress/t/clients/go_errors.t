@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What the manual says that etcd's Go client does after an error
-(doc/applications/clients.md, doc/internals/design/cluster.md).
+(doc/applications/failover.md, doc/internals/design/cluster.md).
 
 Each row makes one call with a new client (go/reaction.go).  go_client.t has
 restarts and expired tokens.

@@ -65,7 +65,11 @@ def test_commands():
         + 'etcdctl put k2 v'
     )
     shell.run(
-        ''.join(document.blocks('administration/upgrade.md', 'Downgrade'))
+        ''.join(
+            document.blocks(
+                'administration/upgrade.md', 'Downgrading after finalizing'
+            )
+        )
     )
     TAP.equal(
         shell.run('etcdctl get --prefix k').split(),

@@ -41,11 +41,22 @@ def refused(command, message, name=None):
 
 
 def move(data, config):
-    """The manual's commands."""
-    return 'DATA=%s DIR=%s\n' % (
-        SHELL.path(data),
-        SHELL.path(config),
-    ) + ''.join(document.blocks('administration/operations.md', MOVE))
+    """The steps of the manual, including the edit that it leaves to the
+    reader."""
+    paths = {'DATA': SHELL.path(data), 'DIR': SHELL.path(config)}
+    move_files, settings, check = (
+        re.sub('DATA|DIR', lambda name: paths[name[0]], block)
+        for block in document.blocks('administration/operations.md', MOVE)
+    )
+    run(move_files)
+    path = paths['DIR'] + '/claviger.conf'
+    with open(path) as file:
+        text = file.read().replace(paths['DATA'] + '/', paths['DIR'] + '/')
+    with open(path, 'w') as file:
+        file.write(re.sub(r'(?m)^(hba|ident)_file .*\n', '', text) + settings)
+    TAP.unlike(
+        run(check), 'is not in use', 'the moved configuration passes the check'
+    )
 
 
 def new_server():
@@ -371,8 +382,6 @@ def mistakes():
         'result is not encrypted',
         'a restore without a key warns',
     )
-    run(move('bare', 'deep/er/bare'))
-    refused('claviger --check --data-dir bare', 'use -C DIR')
     refused(
         'mkdir -p used/a; touch used/a/claviger.conf; clav_ctl init -D used/a -C ran',
         MOVE,
@@ -429,20 +438,13 @@ def existing_server():
     run('clav_ctl stop -D old')
     refused('clav_ctl start -D old --' + KEY + '--encrypt-existing-data', MOVE)
     run('mkdir -m 777 new')
-    run(
-        'printf \'ident_file = "";\\n# a last line without a newline\' >>old/claviger.conf; '
-        + move('old', 'new')
-    )
+    move('old', 'new')
     TAP.equal(
         run('stat -c %a new'),
         '700\n',
         'the move closes an existing directory to other users',
     )
-    refused(
-        move('old', 'new'),
-        'already exists',
-        'a second move, which would overwrite the settings',
-    )
+    refused('claviger --check --data-dir old', 'use -C DIR')
     run(
         '''echo 'encryption_key_file = "%s"; encrypt_existing_data = true;' >>new/claviger.conf'''
         % SHELL.path('keys/master.key')

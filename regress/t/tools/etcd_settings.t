@@ -7,7 +7,7 @@ starts.
 The cases are generated from the flags of `etcd --help` and of
 `claviger --print-manual`.  Each goes to `claviger --check`.  If that refuses a
 case, etcd must refuse it too, or the message must be in the table of exceptions
-in doc/administration/operations.md.
+in doc/reference/special-cases.md.
 
 data/etcd/settings.json has the flags of etcd 3.4 and 3.7, and the cases that
 both refuse.
@@ -499,7 +499,8 @@ def main():
             json.dump(record, file, indent=0, sort_keys=True)
 
     table = (
-        document.read('administration/operations.md')
+        document.read('reference/special-cases.md')
+        .partition('### Refused configurations of etcd\n')[2]
         .partition('| Message contains |')[2]
         .partition('\n\n')[0]
     )
