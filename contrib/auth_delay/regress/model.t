@@ -225,7 +225,7 @@ def test_guesses_per_hour():
     tick = options.lock_seconds
     assert options.window_seconds % tick == options.max_lock_seconds % tick == 0
     before, hour = fastest_attack(options, tick)
-    for page in '../README', '../../../doc/authentication.md':
+    for page in '../README', '../../../doc/access/authentication.md':
         with open(os.path.join(HERE, page)) as file:
             TAP.equal(
                 re.findall(

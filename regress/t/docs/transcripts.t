@@ -49,10 +49,16 @@ check_readme()
 for name in (
     'tutorial.md',
     'access/authentication.md',
+    'access/credentials.md',
     'access/authorization.md',
     'access/least-privilege.md',
+    'access/teams.md',
 ):
-    commands = document.examples(document.read(name))
-    TAP.ok(len(commands) > 15, name + ' contains more than 15 examples')
+    text = document.read(name)
+    commands = document.examples(text)
+    TAP.ok(
+        len(commands) == text.count('\n$ ') > 10,
+        name + ' contains more than 10 examples, and none is overlooked',
+    )
     new_shell().check_examples(TAP, commands, IGNORED)
 TAP.done()

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: run SCALE=10
 """Teams whose storage limits add up to less than the quota cannot get each
-other's writes refused (doc/access/authorization.md, "Keeping teams apart").
+other's writes refused (doc/access/teams.md, "Keeping teams apart").
 
 The limits and the requests are generated.  The oracles are that the store grows
 by exactly what the limits count, and that each team can still fill its limit.
