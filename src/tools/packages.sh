@@ -45,7 +45,8 @@ PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	python3-psycopg python3-asyncpg libdbd-pg-perl libpostgresql-jdbc-java
 	default-jdk-headless haproxy"
 
-# Where the tarball's libraries and its etcdctl come from (doc/internals/design/tarball.md).
+# Where the tarball's libraries and its etcdctl come from
+# (doc/internals/design/libraries.md, "The release tarball").
 SUITES_LIBRARIES="bookworm bookworm-security bookworm-backports"
 SUITES_ETCDCTL="trixie trixie-security"
 

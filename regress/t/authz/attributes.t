@@ -3,7 +3,7 @@
 shown and documented, and is never lost.
 
 A new line of that list fails this test until all steps of its recipe in
-CONTRIBUTING are done.
+doc/internals/recipes.md are done.
 """
 import collections
 import json

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The consensus thread of a sole member writes and applies small batches itself
-(doc/internals/design/speed.md)."""
+(doc/internals/design/performance.md)."""
 import glob
 import re
 import time

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # access checks
 """When a table that all users share is full, users who have not filled it are
-still served (doc/internals/design/limits.md)."""
+still served (doc/internals/design/shared-resources.md)."""
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger

@@ -5,7 +5,7 @@
  * Grants are never copied into an identity.  Each check finds them in the
  * store, so a revocation or an expiry affects a person from an identity
  * provider exactly as it affects any other user
- * (doc/internals/design/people.md).
+ * (doc/internals/design/identities.md, "Qualified names").
  *
  * Thread: any.  Apply decides by these functions.
  */

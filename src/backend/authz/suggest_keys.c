@@ -12,8 +12,8 @@
  *
  * Stored keys can only count against a directory, because another team may fill
  * an empty one tomorrow.  The rule is meant to be predictable, not to be right
- * in every case; doc/internals/design/usage.md explains why it should not be
- * tuned.
+ * in every case; doc/internals/design/usage-record.md explains why it should
+ * not be tuned.
  */
 #include "server.h"
 

@@ -425,10 +425,10 @@ on_login_checked(Request *req, const AuthReply *reply)
 
 /*
  * A new password starts an epoch of the value keys, and each epoch costs all
- * readers a request for keys (doc/internals/design/values.md).  Concurrent
- * changes cannot evade the count, because each invalidates the logins before
- * it.  The period extends into the future as well, since a fast clock may have
- * dated a record.
+ * readers a request for keys (doc/internals/design/memory-encryption.md).
+ * Concurrent changes cannot evade the count, because each invalidates the
+ * logins before it.  The period extends into the future as well, since a fast
+ * clock may have dated a record.
  */
 static bool
 has_changed_password_often(Bytes user)

@@ -14,7 +14,7 @@
  *
  * With TO TIME, PHASE_TIME comes first and finds the revision (undotime.c).
  *
- * See doc/internals/design/undo.md.
+ * See doc/internals/design/backup.md, "Restoring keys in a running cluster".
  */
 #include "server.h"
 

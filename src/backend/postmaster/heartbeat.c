@@ -6,7 +6,7 @@
  * priority, and may wait for a CPU for a long time.  Replacing them then would
  * add to the overload.  So the postmaster asks the kernel why the process is
  * silent, and counts the time according to the answer
- * (doc/internals/design/health.md).
+ * (doc/internals/design/member-faults.md, "Stalled processes").
  */
 #include "server.h"
 

@@ -9,7 +9,7 @@
  * A sole member has no heartbeats to send.  Its consensus thread does the work
  * of the log thread inline, and for small batches also that of the apply
  * thread.  That saves three wake-ups for each batch
- * (doc/internals/design/speed.md).
+ * (doc/internals/design/performance.md).
  *
  * A member of a cluster begins to serve clients after a linearizable read of
  * its own.  So it never serves with the permissions that were in force when it

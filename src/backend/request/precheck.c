@@ -13,7 +13,7 @@
  * theirs.
  *
  * If a write may change something, it is proposed and apply decides.
- * See doc/internals/design/refusals.md.
+ * See doc/internals/design/apply.md, "Keeping refused writes out of the log".
  */
 #include "server.h"
 

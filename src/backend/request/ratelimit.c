@@ -17,7 +17,7 @@
  * nothing.  Each waiting call has a timer: the first one for the token, and the
  * others for the time at which they give up.
  *
- * doc/internals/design/ratelimit.md gives the reasons for these rules.
+ * doc/internals/design/rate-limits.md gives the reasons for these rules.
  */
 #include "server.h"
 

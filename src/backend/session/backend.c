@@ -204,7 +204,7 @@ BackendMain(const BackendStart *start)
 	elog_use_pipe();
 	/* for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav backend");
-	/* see "Logins under heavy load" in doc/internals/design/speed.md */
+	/* see "Logins under heavy load" in doc/internals/design/performance.md */
 	priority_lower(0);
 	prepare_signals();
 	remotekey_set_signer(call_signer);

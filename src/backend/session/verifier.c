@@ -5,7 +5,7 @@
  *
  * A backend has checked the certificate too, but its client may have
  * compromised it.  So only the verifier's record is trusted (authn/connauth.h).
- * The design is in doc/internals/design/verifier.md.
+ * The design is in doc/internals/design/tls.md, "The verifier".
  *
  * After a change of trusted CAs, revocation lists, settings, HBA rules or
  * roles, the verifier checks all connections again, and revokes those that

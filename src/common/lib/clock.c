@@ -2,7 +2,7 @@
  * clock.c
  *    The time of day, corrected by the clocks of the other members.
  *
- * See doc/internals/design/localfaults.md.
+ * See doc/internals/design/member-faults.md.
  */
 #include "server.h"
 

@@ -2,8 +2,8 @@
  * revokedtoken.h
  *    The tokens that REVOKE TOKEN, LOGOUT and NOLOGIN have withdrawn.
  *
- * The limits are part of the state machine.  doc/internals/design/revocation.md
- * has the reasons.
+ * The limits are part of the state machine.  "Revoking individual tokens" in
+ * doc/internals/design/tokens.md has the reasons.
  */
 #ifndef AUTHSTORE_REVOKEDTOKEN_H
 #define AUTHSTORE_REVOKEDTOKEN_H

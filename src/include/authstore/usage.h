@@ -7,7 +7,7 @@
  *    what is new to it        what is new to the record
  *
  * The record advises administrators, and decides no request.  It is empty while
- * authentication is off.  doc/internals/design/usage.md has the reasons.
+ * authentication is off.  doc/internals/design/usage-record.md has the reasons.
  */
 #ifndef AUTHSTORE_USAGE_H
 #define AUTHSTORE_USAGE_H

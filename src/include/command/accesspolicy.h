@@ -4,8 +4,8 @@
  *
  * A member reports its policy in Migration.Follow.  clav_follow builds the same
  * description of etcd from etcd's settings and snapshot, and compares the two
- * (doc/internals/design/follow.md).  A policy contains no password hash, no key
- * and no option of a module.
+ * (doc/internals/design/live-migration.md).  A policy contains no password
+ * hash, no key and no option of a module.
  */
 #ifndef COMMAND_ACCESSPOLICY_H
 #define COMMAND_ACCESSPOLICY_H

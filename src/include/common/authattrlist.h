@@ -13,8 +13,8 @@
  *          the value follows, except for a flag.  NULL: only apply sets it.
  *  reset   the clause that removes it, or NULL likewise
  *
- * See "Adding an attribute of a user or role" in CONTRIBUTING.  No include
- * guard.
+ * See "Adding an attribute of a user or role" in doc/internals/recipes.md.  No
+ * include guard.
  */
 /* etcd's option: the user can never have a password */
 AUTHATTR(AUTHATTR_NO_PASSWORD, 0, 8, ATTR_OF_USER, no_password, 1, NULL, NULL)

@@ -4,7 +4,7 @@
  *    (conditionlist.h), and that of its cluster.
  *
  * Code that detects a fault only reports a condition.  Code that reacts to
- * faults asks for an effect.  See doc/internals/design/localfaults.md.
+ * faults asks for an effect.  See doc/internals/design/member-faults.md.
  */
 #ifndef COMMON_CONDITION_H
 #define COMMON_CONDITION_H

@@ -6,7 +6,8 @@
  * entries, the decisions of apply, the rows of the tables, snapshots, and the
  * frames between members.  A cluster has one format in force
  * (StoreVersion.format), and each member writes only that one.  FINALIZE
- * UPGRADE raises it.  doc/internals/design/formats.md says how to add a format.
+ * UPGRADE raises it.  doc/internals/design/data-formats.md says how to add a
+ * format.
  */
 #ifndef COMMON_DATAFORMAT_H
 #define COMMON_DATAFORMAT_H

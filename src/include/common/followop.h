@@ -3,7 +3,7 @@
  *    What clav_follow sends to a cluster that follows an etcd, and its encoding.
  *
  * The same bytes are in the request and in the log entry.
- * doc/internals/design/follow.md describes the protocol, and
+ * doc/internals/design/live-migration.md describes the protocol, and
  * state/follow/follow.c has its rules.
  */
 #ifndef COMMON_FOLLOWOP_H

@@ -10,8 +10,8 @@
  *  inputs := input ...
  *  input  := part u8, text, path           with their lengths
  *
- * The order of the inputs does not count.  doc/internals/design/policy.md has
- * the reasons.
+ * The order of the inputs does not count.
+ * doc/internals/design/configuration-drift.md has the reasons.
  */
 #ifndef COMMON_MEMBERPOLICY_H
 #define COMMON_MEMBERPOLICY_H

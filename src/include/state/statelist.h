@@ -3,8 +3,8 @@
  *    The kinds of replicated state: one line each.
  *
  * Apply's writes to the tables, the loader, InstallSnapshot, backups, restores
- * and the corruption check all work from this list.  CONTRIBUTING has the
- * recipe "Adding replicated state".
+ * and the corruption check all work from this list.  The recipe is "Adding
+ * replicated state" in doc/internals/recipes.md.
  *
  *  STATE_KIND(symbol, digest, loss, backup, name, tag, table, records, save, load, fields)
  *

@@ -83,21 +83,12 @@ def on_files(files, config):
 
 
 def on_page_read_source(page, config):
-    """A text file keeps its layout.  Above it, each page or module that it
-    describes has a link."""
+    """A text file keeps its layout.  The list of modules gets a link to the
+    README of each."""
     path = TEXT_FILES.get(page.file.src_uri)
     if path is None:
         return None
-    directory = os.path.dirname(path)
-    others = (
-        glob.glob(directory + '/*.md', root_dir=TOP)
-        if directory.startswith('doc/')
-        else []
-    )
-    links = [
-        (os.path.basename(other), '../' + os.path.relpath(other, 'doc'))
-        for other in others
-    ]
+    links = []
     if path == 'contrib/README':
         links = [
             (other.split('/')[1], '../' + name)

@@ -15,7 +15,7 @@ HOUR = 3600
 # grpc-go notices a silent connection only after the keepalive interval and
 # timeout of traffic.go
 KEEPALIVE_SECONDS = 13
-# doc/internals/design/health.md
+# "Stalled processes" in doc/internals/design/member-faults.md
 STALL_SECONDS = 5
 
 
@@ -296,7 +296,7 @@ class MissedKeyRotation(Fault):
     not been given.
 
     The victims cannot tell this from a rotation in progress, so they reject
-    those tokens (doc/internals/design/localfaults.md).
+    those tokens (doc/internals/design/member-faults.md).
     """
 
     spares_own_clients = False

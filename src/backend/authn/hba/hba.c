@@ -1087,7 +1087,8 @@ digest_columns(const Rule *rule)
  * only what the module can check, so that other clients do not depend on it.
  * But some rules also state a demand, which a later rule must not waive: the
  * certificate is only a second factor, or certain users or the console need the
- * module's password.  See doc/internals/design/sources.md.
+ * module's password.  See doc/internals/design/identities.md, "Sources are
+ * independent".
  */
 static bool
 concerns(const Hba *hba, const HbaRule *rule, const HbaUser *user)

@@ -6,7 +6,7 @@
  * Nothing is decided here; see ledger.c.  A connection waits in the queue until
  * it has sent bytes and the ledger gives it a backend.  The postmaster reads
  * none of these bytes, except for a load balancer's PROXY header
- * (doc/internals/design/proxy.md).
+ * (doc/internals/design/proxy-protocol.md).
  *
  * A backend may lie in its slot.  Its user comes from a record that it cannot
  * write (authn/connauth.h), and whatever it says about memory is only a

@@ -3,8 +3,9 @@
  *    Authenticates the small files of an encrypted data directory.
  *
  * These are the vote, the settings of ALTER SYSTEM, the request of clav_ctl
- * rescue and the archive's spool.  doc/internals/design/datadir.md explains
- * what protects each of the other files.
+ * rescue and the archive's spool.  "The files of the data directory" in
+ * doc/internals/design/encryption-at-rest.md explains what protects each of the
+ * other files.
  */
 #include "server.h"
 

@@ -8,7 +8,8 @@
  *
  * The decision depends only on the reports, so a new leader repeats that of the
  * old one, and a member is taken back as soon as the cluster needs it, unless
- * it has found that it cannot catch up.  See doc/internals/design/disk.md.
+ * it has found that it cannot catch up.  See
+ * doc/internals/design/disk-space.md.
  */
 #include "server.h"
 

@@ -6,7 +6,7 @@
  * member needs to store what it has acknowledged, and then to delete all keys
  * and compact.  The raft log and the backlog get a share of the available
  * space, so they shrink as the volume fills up.  See
- * doc/internals/design/disk.md.
+ * doc/internals/design/disk-space.md.
  *
  * The persist thread measures as it writes, so the tables cannot outrun the
  * measurements.  The rusage thread also measures once a second, to notice other

@@ -21,7 +21,7 @@
  *      '------------------------ its own linearizable read -----------'
  *
  * Nothing here uses I/O, a clock or a global variable; shortage.c does that.
- * See doc/internals/design/disk.md.
+ * See doc/internals/design/disk-space.md.
  */
 #include "server.h"
 

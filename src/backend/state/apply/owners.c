@@ -5,7 +5,8 @@
  * Apply has the last word on them, so that concurrent requests cannot
  * exceed them together.  The limit on leases comes with the entry; the limits
  * on prefixes are part of the state.
- * See doc/internals/design/owners.md.
+ * See doc/internals/design/leases.md, "Owners and their limits", and
+ * doc/internals/design/quota.md, "Bytes under a prefix".
  *
  * Thread: apply.  Backends call the checks too, on a pinned version.
  */

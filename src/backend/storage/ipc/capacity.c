@@ -8,7 +8,7 @@
  *
  * Users without the role root are refused once the used size has reached the
  * capacity.  That depends on the data alone, so the alarm NOSPACE can show it
- * (state/alarm/alarmlist.c).  See doc/internals/design/capacity.md.
+ * (state/alarm/alarmlist.c).  See doc/internals/design/quota.md.
  */
 #include "server.h"
 

@@ -4,8 +4,9 @@
  *
  * No key authenticates settings, rules or certificates, and none encrypts a
  * private key.  So none of them may be in that directory, or be reached
- * through it (doc/internals/design/configdir.md).  Neither may a file that the
- * server writes, because a link could be put in its place.
+ * through it (doc/internals/design/encryption-at-rest.md, "The configuration
+ * directory").  Neither may a file that the server writes, because a link could
+ * be put in its place.
  *
  * The checks look at names only, and open no file.
  */

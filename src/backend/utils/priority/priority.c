@@ -10,7 +10,7 @@
  * In a shared group they would hand the CPU to the other programs.  So the
  * default lowers priorities only if the server is known to start alone.
  *
- * See "Logins under heavy load" in doc/internals/design/speed.md.
+ * See "Logins under heavy load" in doc/internals/design/performance.md.
  */
 #include "server.h"
 

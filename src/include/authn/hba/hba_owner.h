@@ -9,7 +9,8 @@
  *
  * A name is *qualified* if it is claimed by one map only, and for one source.
  * Only a claiming line can then yield the name, and the client has the
- * roles of the stored user as well (doc/internals/design/people.md).
+ * roles of the stored user as well (doc/internals/design/identities.md,
+ * "Qualified names").
  *
  * These functions look only at the rules, so any process can call them.
  */

@@ -5,8 +5,8 @@
  *
  * A transcript is the handshake messages of both sides in their order, each
  * with its header, and without the record layer.  The client has signed them.
- * doc/internals/design/verifier.md says why that signature is of no use for
- * another connection or another server.
+ * "The verifier" in doc/internals/design/tls.md says why that signature is of
+ * no use for another connection or another server.
  */
 #ifndef NET_TLS_TRANSCRIPT_H
 #define NET_TLS_TRANSCRIPT_H

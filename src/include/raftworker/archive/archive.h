@@ -4,8 +4,8 @@
  *    them.
  *
  * An archive has the entries that a member has applied, each with its time and
- * outcome (doc/internals/design/recovery.md).  raftworker/archive/archiver.h
- * writes it.
+ * outcome (doc/internals/design/backup.md, "The archive").
+ * raftworker/archive/archiver.h writes it.
  */
 #ifndef RAFTWORKER_ARCHIVE_ARCHIVE_H
 #define RAFTWORKER_ARCHIVE_ARCHIVE_H

@@ -5,7 +5,7 @@
  *
  * The unit is a step: the time to visit one key, about 150 ns.  An estimate
  * decides when an operation is proposed, and never its result, so members need
- * not agree on it.  See doc/internals/design/cost.md.
+ * not agree on it.  See doc/internals/design/apply.md, "The cost of an entry".
  */
 #ifndef STATE_APPLY_COST_H
 #define STATE_APPLY_COST_H

@@ -1,7 +1,7 @@
 /*
  * follow.h
  *    The state of a cluster that follows an etcd
- *    (doc/internals/design/follow.md).
+ *    (doc/internals/design/live-migration.md).
  */
 #ifndef STATE_FOLLOW_FOLLOW_H
 #define STATE_FOLLOW_FOLLOW_H

@@ -27,7 +27,7 @@
  *
  * Clients choose ids and may use one again, so an id and since_revision
  * together identify a lease.  RESTORE needs that
- * (doc/internals/design/undo.md).
+ * (doc/internals/design/backup.md, "Restoring keys in a running cluster").
  *
  * Rules and errors: doc/internals/etcd-data.md 7.
  */

@@ -3,7 +3,8 @@
  *    Limits on the bytes that are stored under a prefix, history included.
  *
  * Readers need a pinned version, from which the results borrow.  Only apply and
- * the loader change a draft.  See doc/internals/design/owners.md.
+ * the loader change a draft.  See doc/internals/design/quota.md, "Bytes under a
+ * prefix".
  */
 #ifndef STATE_MVCC_PREFIXLIMIT_H
 #define STATE_MVCC_PREFIXLIMIT_H

@@ -10,7 +10,7 @@
  * label of its own.  Any thread; a failure of OpenSSL is FATAL.
  *
  * An envelope can also authenticate the header of its file
- * (doc/internals/design/keys.md). Its nonce is then
+ * (doc/internals/design/encryption-at-rest.md). Its nonce is then
  *
  *  nonce := "CLAVHDR1", 8 random bytes, header MAC (8 bytes)
  */

@@ -4,7 +4,7 @@
  *
  * A data key is wrapped twice: by the master key, and by the public half of the
  * recovery key if there is one.  Either opens it.  A file key is wrapped by a
- * data key.  doc/internals/design/keys.md says who holds which.
+ * data key.  doc/internals/design/encryption-at-rest.md says who holds which.
  *
  * Master and recovery keys belong to the process, which must have one thread.
  * In a server only short-lived child processes load them.  Functions
