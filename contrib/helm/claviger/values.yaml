@@ -45,7 +45,7 @@ ident: ""
 files: {}
 
 # Users and roles, as "clavsql apply" takes them
-# (doc/access/least-privilege.md).  Each install and upgrade applies them.
+# (doc/access/teams.md).  Each install and upgrade applies them.
 permissions: ""
 
 tls:

@@ -60,6 +60,18 @@ CHAPTERS = [
 ]
 
 
+OPTIONS_OF_TOOLS = {
+    'config-file',
+    'data-dir',
+    'encryption-key-command',
+    'encryption-key-file',
+    'force-new-cluster',
+    'initial-advertise-peer-urls',
+    'initial-cluster',
+    'initial-cluster-token',
+}
+
+
 def prose(path):
     """The text of a document, or the comments of a C file."""
     if path in DOCUMENTS or path.endswith('.md'):
@@ -234,6 +246,29 @@ def diary_entries():
         )
 
 
+def settings_spelled_as_flags():
+    """Prose spells a setting with underscores, unless it speaks of a flag, of
+    etcd, or of an option that the tools have too.  With a value, as in
+    `--max-txn-ops=9`, it is part of a command line."""
+    settings = re.findall(
+        r'(?m)^GUC_(?!IGNORED|ALIAS|REFUSED)\w+\((\w+_\w+),',
+        TEXTS['src/include/utils/guclist.h'],
+    )
+    flags = {name.replace('_', '-') for name in settings} - OPTIONS_OF_TOOLS
+    assert len(flags) > 100
+    for path in CHAPTERS + glob.glob('doc/internals/design/*.md'):
+        if path == 'doc/reference/etcdctl.md':
+            continue
+        text = re.sub(r'(?ms)^ *```.*?^ *```|^    [^\n]*', '', TEXTS[path])
+        for sentence in re.split(r'\.\s|\n[\n|]', text):
+            if not re.search(r'\betcd|\bflags?\b', sentence):
+                yield from (
+                    '%s: %s' % (path, name)
+                    for name in re.findall(r'`(?:--)?([a-z0-9-]+)`', sentence)
+                    if name in flags
+                )
+
+
 def long_lines():
     """Commands, tables and headings cannot be wrapped, and neither can a single
     link or code span."""
@@ -289,6 +324,7 @@ TAP.is_empty(
     "each .c file of src/backend is named in its directory's README",
 )
 TAP.is_empty(long_lines(), 'prose is wrapped at 80 columns')
+TAP.is_empty(settings_spelled_as_flags(), 'each setting is spelled one way')
 TAP.is_empty(diary_entries(), 'the chapters name no dates, commits or tests')
 TAP.is_empty(
     (

@@ -21,7 +21,7 @@ RELEASED = 'regress/data/links-3.0.0'
 BREAK = r'[ \t]*(?:\\n)?(?:"\s*\n\s*"|\n\s*(?:[*#] )?)\s*'
 REFERENCE = re.compile(
     r"""(?:"(?P<before>[A-Z0-9][^"]{2,70})"\ (?:in|of)\ )?
-    (?:doc/claviger/|@docdir@/|(?<![\w/.%-])(?!\S*doc/claviger/)(?:doc/)?)
+    (?:doc/claviger/|\bdoc/|@docdir@/|(?<![\w/.%-])(?!\S*doc/))
     (?P<path>(?:[a-z]+/)*[a-z-]+\.md)\b
     (?:\#(?P<anchor>[\w-]+)|(?:',\ '|,\ "|\ \(")(?P<after>[A-Z0-9][^"']{2,70}))?
     """,
@@ -39,8 +39,6 @@ def read_texts():
             if b'\0' not in data and b'.md' in data or path.endswith('.md'):
                 texts[path] = data.decode(errors='replace')
     del texts['regress/t/docs/links.t'], texts['debian/claviger.links']
-    # Earlier releases had their own manuals.
-    texts['CHANGELOG'] = re.split(r'(?m)^3\.0\.0\b', texts['CHANGELOG'])[0]
     return texts
 
 
@@ -74,7 +72,7 @@ def chapter_of(path, name):
 
 
 def dead_references(path, text):
-    text = re.sub(r'\[[\w./-]+\.md\](?=\()', '', text)
+    text = re.sub(r'\[[\w./-]+\.md\](?=\()', '[]', text)
     if path.startswith('doc/'):
         text = re.sub(r'\]\([^)\s]*\)', '', text)
     else:
@@ -105,6 +103,8 @@ def dead_references_below(*tops):
 EXAMPLES = (
     'see doc/nowhere.md',
     'file:@docdir@/cluster.md',
+    'open("../../doc/cluster.md")',
+    'see [cluster.md](../cluster.md)',
     'runbook: runbooks.md#a-full-moon',
     'hint("See \\"A full "\n\t"moon\\" in runbooks.md.")',
     ' * (doc/runbooks.md,\n * "A full moon")',

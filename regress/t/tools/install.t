@@ -9,6 +9,7 @@ import sys
 import tempfile
 
 from claviger import BUILDDIR, TOP, Tap, run
+from claviger.deployment import document
 
 tap = Tap()
 destdir = pathlib.Path(tempfile.mkdtemp())
@@ -73,6 +74,10 @@ tap.equal(
     files(pathlib.Path(TOP, 'doc')) - files(prefix / 'share/doc/claviger'),
     set(),
     'all documents are installed',
+)
+tap.is_empty(
+    document.dead_links(prefix / 'share/doc/claviger'),
+    'the links of the installed manual are alive',
 )
 tap.equal(
     [

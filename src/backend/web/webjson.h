@@ -1,7 +1,7 @@
 /*
  * webjson.h
  *    The JSON of /login and /sql: the body of a request, the lines of a
- *    response.  doc/access/web.md has the format.
+ *    response.  src/backend/web/README has the format.
  */
 #ifndef WEB_WEBJSON_H
 #define WEB_WEBJSON_H

@@ -937,7 +937,7 @@ print_revocation(const char *name)
 
 	if (ctl_exists(path))
 		printf(
-			"the host of %s can download snapshots until you revoke %s (access/certificates.md)\n",
+			"the host of %s can download snapshots until you revoke %s (access/credentials.md)\n",
 			name, path);
 }
 

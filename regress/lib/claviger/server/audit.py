@@ -1,4 +1,4 @@
-"""The checkpoints of an audit log (doc/access/audit.md)."""
+"""The checkpoints of an audit log (doc/reference/audit-events.md)."""
 
 import contextlib
 import datetime

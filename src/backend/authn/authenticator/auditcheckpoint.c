@@ -15,8 +15,8 @@
  * end.  If the modules have changed twice, there was a third one between, and
  * the checkpoint vouches for nothing.
  *
- * doc/access/audit.md has the fields, and doc/internals/design/audit.md the
- * reasons.
+ * doc/reference/audit-events.md has the fields, and
+ * doc/internals/design/audit.md the reasons.
  */
 #include "server.h"
 
