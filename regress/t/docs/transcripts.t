@@ -60,5 +60,8 @@ for name in (
         len(commands) == text.count('\n$ ') > 10,
         name + ' contains more than 10 examples, and none is overlooked',
     )
-    new_shell().check_examples(TAP, commands, IGNORED)
+    shell = new_shell()
+    shell.check_examples(TAP, commands, IGNORED)
+    # the next chapter needs the ports
+    shell.attempt('clav_ctl stop -D data')
 TAP.done()

@@ -667,14 +667,14 @@ static void
 write_snapshot_env(const CtlMember *member)
 {
 	const char *tls = path_of(target_dir(member), "tls");
-	const char *text =
-		ctl_text("# Settings for claviger-snapshot.service; see install.md.\n"
-				 "SNAPSHOT_OPTIONS=--archive " CTL_UNIT_ARCHIVE_DIR "\n"
-				 "ETCDCTL_ENDPOINTS=https://%s:%d\n"
-				 "ETCDCTL_CACERT=%s/ca.crt\n"
-				 "ETCDCTL_CERT=%s/" CTL_BACKUP_USER ".crt\n"
-				 "ETCDCTL_KEY=%s/" CTL_BACKUP_USER ".key\n",
-				 member->url_host, member->client_port, tls, tls, tls);
+	const char *text = ctl_text(
+		"# Settings for claviger-snapshot.service; see administration/backup.md.\n"
+		"SNAPSHOT_OPTIONS=--archive " CTL_UNIT_ARCHIVE_DIR "\n"
+		"ETCDCTL_ENDPOINTS=https://%s:%d\n"
+		"ETCDCTL_CACERT=%s/ca.crt\n"
+		"ETCDCTL_CERT=%s/" CTL_BACKUP_USER ".crt\n"
+		"ETCDCTL_KEY=%s/" CTL_BACKUP_USER ".key\n",
+		member->url_host, member->client_port, tls, tls, tls);
 
 	ctl_create_file(ctl_text("%s/%s/snapshot.env", cluster.dir, member->name),
 					bytes_from_cstr(text));

@@ -115,7 +115,7 @@ peererror_report_unbound(uint64_t id, const char *reason)
 			 "the certificate of member %" PRIx64 " is not bound to it", id);
 	write_line(
 		PEERERROR_UNBOUND, NULL, what, reason,
-		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"Peer certificates\" in doc/administration/peer-security.md.");
+		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"After removing a member or losing its host\" in doc/administration/peer-security.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */
