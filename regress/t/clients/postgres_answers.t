@@ -4,8 +4,8 @@
 
 PostgreSQL gets copies of some of the console's tables, and both get the same
 generated queries (sqlgen.py).  Rows, and the names and types of columns, must
-be the same, apart from what doc/access/console.md lists under "Differences from
-PostgreSQL".  SEED chooses other queries.
+be the same, apart from the cases under "Differences from PostgreSQL" in
+doc/access/console.md.  SEED chooses other queries.
 """
 import collections
 import contextlib

@@ -18,10 +18,10 @@ os.chdir(claviger.TOP)
 # the chapters and sections that the units and alerts of 3.0.0 name
 RELEASED = 'regress/data/links-3.0.0'
 # a line break, the prefix of a comment, or the seam between two C strings
-BREAK = r'[ \t]*(?:\\n)?(?:"\s*\n\s*"|\n\s*(?:[*#] )?)\s*'
+BREAK = r'[ \t]*(?:\\n)?(?:"\s*\n\s*"|\n\s*(?:(?:[*#]|//) )?)\s*'
 REFERENCE = re.compile(
     r"""(?:"(?P<before>[A-Z0-9][^"]{2,70})"\ (?:in|of)\ )?
-    (?:doc/claviger/|\bdoc/|@docdir@/|(?<![\w/.%-])(?!\S*doc/))
+    (?P<top>\S*doc/claviger/|\bdoc/|@docdir@/|(?<![\w/.%-])(?!\S*doc/))
     (?P<path>(?:[a-z]+/)*[a-z-]+\.md)\b
     (?:\#(?P<anchor>[\w-]+)|(?:',\ '|,\ "|\ \(")(?P<after>[A-Z0-9][^"']{2,70}))?
     """,
@@ -58,16 +58,16 @@ KEPT = {
 }
 
 
-def chapter_of(path, name):
-    """The chapter that the file `path` means by `name`, or None.  A page may
-    name its neighbors without their directory, and so may a comment name the
-    facts about etcd and raft."""
+def chapter_of(path, name, is_from_top):
+    """The chapter that the file `path` means by `name`, or None.  Unless the
+    name begins at the top of the manual, it may be that of a neighboring page,
+    or of the facts about etcd and raft."""
     choices = [
-        os.path.join(os.path.dirname(path).removeprefix('doc/'), name),
-        name,
-        'internals/' + name,
-        KEPT.get(name) if path == 'debian/claviger.default' else None,
+        KEPT.get(name, name) if path == 'debian/claviger.default' else name
     ]
+    if not is_from_top:
+        directory = os.path.dirname(path).removeprefix('doc/')
+        choices = [os.path.join(directory, name), *choices, 'internals/' + name]
     return next((choice for choice in choices if choice in ANCHORS), None)
 
 
@@ -82,7 +82,7 @@ def dead_references(path, text):
         path = 'doc/results/' + os.path.basename(path)
     text = re.sub(BREAK, ' ', text).replace('\\"', '"')
     for found in REFERENCE.finditer(text):
-        chapter = chapter_of(path, found['path'])
+        chapter = chapter_of(path, found['path'], found['top'])
         sections = filter(None, found.group('before', 'anchor', 'after'))
         if not chapter or any(
             document.anchor(section) not in ANCHORS[chapter]
@@ -101,7 +101,9 @@ def dead_references_below(*tops):
 
 
 EXAMPLES = (
-    'see doc/nowhere.md',
+    'see doc/raft.md',
+    '"A full moon" in /usr/share/doc/claviger/runbooks.md',
+    '// doc/runbooks.md,\n// "A full moon"',
     'file:@docdir@/cluster.md',
     'open("../../doc/cluster.md")',
     'see [cluster.md](../cluster.md)',
