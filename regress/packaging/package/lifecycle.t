@@ -24,7 +24,7 @@ def install(root):
     /new."""
     host.must(
         f'''. src/tools/packages.sh
-        bootstrap_debian {root} --include=systemd,dbus,logrotate,gcc,make,libssl-dev \
+        bootstrap_debian {root} --include=systemd,dbus,logrotate,gcc,make,libssl-dev,python3 \
             --customize-hook='copy-in dist/deb /' \
             --customize-hook='chroot "$1" sh -c "apt-get install -qy --no-install-recommends /deb/*.deb"'
         echo 127.0.0.1 localhost >{root}/etc/hosts'''

@@ -366,8 +366,10 @@ def test_runbook():
     ]
     TAP.equal(
         [
-            bool(cluster[0].ask(statement.replace('2027', '2001')))
+            # the text of an error is not a list
+            isinstance(rows, list) and len(rows) > 0
             for statement in re.findall(r'(?s)sql "(.*?)"', who_could)
+            for rows in [cluster[0].ask(statement.replace('2027', '2001'))]
         ],
         [True, True],
         "the runbook's statements work",

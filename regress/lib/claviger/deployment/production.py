@@ -41,7 +41,8 @@ CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks(
 
 def make_systems():
     """The systems cannot reach apt's mirror, so they have the packages'
-    dependencies already."""
+    dependencies already.  Only the administration machine has Python, which
+    clav_audit needs."""
     hooks = (
         f'''--customize-hook='mkdir "$1/deb"' --customize-hook='copy-in {tarball.path('amd64')} /deb' '''
         if FROM_TARBALL
@@ -52,14 +53,14 @@ def make_systems():
     )
     host.must(
         f'''. src/tools/packages.sh
-        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl,logrotate {hooks}
+        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl,logrotate,python3 {hooks}
         cd {WORK}/admin
         mkdir -p root/.ssh
         chroot . ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
         cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
         printf 'StrictHostKeyChecking no\\nLogLevel error\\n' >root/.ssh/config
         printf '127.0.0.1 localhost\\n10.0.0.11 kv1\\n10.0.0.12 kv2\\n10.0.0.13 kv3\\n10.0.0.14 kv4\\n' >etc/hosts
-        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done
+        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; rm ../$name/usr/bin/python3*; done
         printf '10.0.0.21 etcd1\\n10.0.0.22 etcd2\\n10.0.0.23 etcd3\\n' >>etc/hosts
         cp {etcd.PROGRAM} usr/bin'''
     )
