@@ -87,11 +87,18 @@ def wait_ready():
 
 
 def lose_volumes(*pods):
+    """kubectl's own wait can last forever if a pod of the same name has already
+    taken the place of the deleted one."""
     NODE.add_volumes(len(pods))
+    old = {get('pod ' + pod)['metadata']['uid'] for pod in pods}
     run(
-        'kubectl delete --wait=false %s; kubectl delete pod %s'
+        'kubectl delete --wait=false %s; kubectl delete --wait=false pod %s'
         % (' '.join('pvc/data-' + pod for pod in pods), ' '.join(pods))
     )
+    are_gone = lambda: old.isdisjoint(
+        pod['metadata']['uid'] for pod in get('pods')['items']
+    )
+    assert claviger.wait_until(are_gone, 240, step=1)
 
 
 run('mkdir contrib; cp -r %s/contrib/helm contrib' % claviger.TOP)
