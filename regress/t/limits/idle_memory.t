@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import ssl
+import statistics
 import sys
 import tempfile
 
@@ -168,9 +169,12 @@ def test_tcache():
         server.stop()
         return kb
 
-    # perturb=0 changes nothing, but the server must add its own tunable to it
+    # perturb=0 changes nothing, but the server must add its own tunable to it.
+    # On a busy machine, a single run is sometimes a tenth larger than the rest.
     check_share(
-        kb_after_renewals('glibc.malloc.perturb=0'),
+        statistics.median(
+            kb_after_renewals('glibc.malloc.perturb=0') for _ in range(3)
+        ),
         0.9,
         kb_after_renewals(WITH_TCACHE),
         "after many renewals, a backend is smaller than with glibc's tcache",
