@@ -83,13 +83,20 @@ def prose(path):
     return '\n'.join(token for token in tokens if token.startswith('/*'))
 
 
-def missing_paths():
+def missing_links_and_paths():
     for path, text in DOCUMENTS.items():
-        for cited in re.findall(
+        links = [
+            os.path.join(os.path.dirname(path), link)
+            for link in re.findall(r'\]\(([^)#:]+)\)', text)
+        ]
+        paths = re.findall(
             r'(?<![\w/.-])((?:doc|regress|src)/[\w/.-]*\w)\b(?!/?[*])', text
-        ):
-            if not os.path.exists(cited):
-                yield '%s: %s' % (path, cited)
+        )
+        yield from (
+            '%s: %s' % (path, cited)
+            for cited in links + paths
+            if not os.path.exists(cited)
+        )
 
 
 def undocumented_conditions():
@@ -233,13 +240,15 @@ def unnamed_sources():
 
 
 def diary_entries():
-    """Transcripts may have times and hashes, and the claims on the audit name their tests."""
-    for path in CHAPTERS:
+    """Transcripts may have times and hashes, the chapter on modules shows how
+    to test one, and the claims on the audit name their tests."""
+    for path in CHAPTERS + ['doc/internals/extending.md']:
         text = re.sub(r'(?ms)^```.*?^```|^    [^\n]*', '', TEXTS[path])
         if path == 'doc/access/security.md':
             text = re.sub(r'(?ms)^## The audit$.*?^## ', '', text)
         patterns = [r'\b20\d\d-\d\d-\d\d\b', r'\bcommit [0-9a-f]{7}']
-        patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']
+        if path in CHAPTERS:
+            patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']
         yield from (
             '%s: %s' % (path, found)
             for found in re.findall('|'.join(patterns), text)
@@ -304,7 +313,10 @@ TAP.is_empty(
     ),
     'README lists every package that a build needs',
 )
-TAP.is_empty(missing_paths(), 'each full path in a document leads to a file')
+TAP.is_empty(
+    missing_links_and_paths(),
+    'each link and each full path in a document leads to a file',
+)
 TAP.is_empty(
     missing_short_paths(),
     'each file that is cited as dir/file.c or dir/file.h exists',
