@@ -230,6 +230,10 @@ def secured(context):
             pass
 
 
+# start() returns at the first listener's line, and the console's is the last
+assert wait_until(
+    lambda: b'ready to serve the console' in lines(server.log)[-1]
+)
 probe = claviger.Client(server, ca=ca)
 before = lines(server.log)
 for port in (server.port, plain_port):
