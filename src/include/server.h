@@ -22,7 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CLAVIGER_VERSION "3.0.0"
+#define CLAVIGER_VERSION "3.1.0"
 
 #define likely(x) __builtin_expect(!!(x), 1)
 #define unlikely(x) __builtin_expect(!!(x), 0)
