@@ -267,6 +267,12 @@ def test_retry():
             r'Seccomp:\s+2',
             'the verifier runs under a seccomp filter',
         )
+    # The postmaster takes a process that sleeps for stalled, even if it only
+    # waits for a starved child.  cminflt counts the page faults of the children
+    # that a process has waited for (proc(5)).
+    with open('/proc/%d/stat' % verifier) as stat:
+        cminflt = stat.read().rpartition(')')[2].split()[8]
+    TAP.equal(cminflt, '0', 'the verifier has started without a child process')
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
         file.write(
             'handshake_timeout = %d;\n' % min(3000 * claviger.SLOW, 6000)

@@ -25,7 +25,9 @@
  *            pages of shared memory.
  *
  * The verifier may also read its eventfd, and send the signal that wakes a
- * backend.
+ * backend.  Its filter is compiled at the start too.  A verifier that waited
+ * for a compiler of its own would look stalled while that child is starved
+ * (postmaster/heartbeat.c).
  */
 #include "server.h"
 
@@ -59,26 +61,41 @@
 #define MAX_INSTRUCTIONS 256
 /* of processor time; the compiler needs milliseconds */
 #define COMPILE_MAX_SECONDS 2
-/* stands for the descriptor that read() may use, until sandbox_enter() */
+/* stands for the descriptor that read() may use, until enter() */
 #define READABLE_FD 0x7ac0ffeeu
 /* likewise for the client's socket */
 #define CLIENT_FD 0x7ac0ffefu
+/* likewise for the verifier's eventfd */
+#define EVENT_FD 0x7ac0fff0u
 /* likewise for the halves of the address of the ring, and for its size */
 #define RING_HIGH 0x7ac0ff01u
 #define RING_LOW 0x7ac0ff02u
 #define RING_SIZE 0x7ac0ff03u
 
+typedef struct Filter
+{
+	bool is_for_verifier;
+	unsigned short len; /* 0: there is no sandbox */
+	struct sock_filter instructions[MAX_INSTRUCTIONS];
+} Filter;
+
+/* the argument of compile() */
+typedef struct CompileJob
+{
+	bool is_for_verifier;
+	int fd; /* receives the instructions */
+} CompileJob;
+
 /* made before the first fork, the same in all processes */
-static struct sock_filter instructions[MAX_INSTRUCTIONS];
-static struct sock_fprog filter = {.filter = instructions};
+static Filter backend_filter;
+static Filter verifier_filter = {.is_for_verifier = true};
 
-/* in the verifier: its eventfd; else -1 */
-static int verifier_wakeup_fd = -1;
-
+static void enter(const Filter *filter, int signal_fd, int client_fd,
+				  int event_fd);
 static bool is_possible(void);
-static bool make_filter(char *error, size_t error_size);
+static bool make_filter(Filter *filter, char *error, size_t error_size);
 static bool compile(const void *arg, char *error, size_t error_size);
-static bool install(struct sock_filter *program);
+static bool install(const Filter *filter);
 static bool try_filter(const void *unused, char *error, size_t error_size);
 
 bool
@@ -88,60 +105,68 @@ sandbox_prepare(char *error, size_t error_size)
 
 	if (!guc_backend_sandbox || !is_possible())
 		return true;
-	if (!make_filter(why, sizeof(why)))
+	if (!make_filter(&backend_filter, why, sizeof(why)) ||
+		!make_filter(&verifier_filter, why, sizeof(why)))
 		return errtext_fail(error, error_size,
 							"could not create the system call filter: %s", why);
 	if (run_in_child(try_filter, NULL, error, error_size))
 		return true;
-	filter.len = 0;
+	backend_filter.len = verifier_filter.len = 0;
 	return false;
 }
 
 void
 sandbox_enter(int signal_fd, int client_fd)
 {
+	enter(&backend_filter, signal_fd, client_fd, -1);
+}
+
+void
+sandbox_enter_verifier(int signal_fd, int event_fd)
+{
+	enter(&verifier_filter, signal_fd, -1, event_fd);
+}
+
+/* Fill in this process's descriptors and ring, and install the filter. */
+static void
+enter(const Filter *filter, int signal_fd, int client_fd, int event_fd)
+{
 	/* a copy, so that the page with the original stays shared */
-	struct sock_filter own[MAX_INSTRUCTIONS];
+	Filter own = *filter;
 	const Bytes ring = ring_own_pages();
 
 	Assert(ring.len <= UINT32_MAX);
 	inherited_close(NULL, NULL);
-	/* these values differ from one backend to the next */
-	for (int i = 0; i < filter.len; i++)
+	for (int i = 0; i < own.len; i++)
 	{
-		own[i] = instructions[i];
-		if (own[i].k == READABLE_FD)
-			own[i].k = (uint32_t) signal_fd;
-		else if (own[i].k == CLIENT_FD)
-			own[i].k = (uint32_t) client_fd;
-		else if (own[i].k == RING_HIGH)
-			own[i].k = (uint32_t) ((uint64_t) (uintptr_t) ring.data >> 32);
-		else if (own[i].k == RING_LOW)
-			own[i].k = (uint32_t) (uintptr_t) ring.data;
-		else if (own[i].k == RING_SIZE)
-			own[i].k = (uint32_t) ring.len;
+		uint32_t *k = &own.instructions[i].k;
+
+		if (*k == READABLE_FD)
+			*k = (uint32_t) signal_fd;
+		else if (*k == CLIENT_FD)
+			*k = (uint32_t) client_fd;
+		else if (*k == EVENT_FD)
+			*k = (uint32_t) event_fd;
+		else if (*k == RING_HIGH)
+			*k = (uint32_t) ((uint64_t) (uintptr_t) ring.data >> 32);
+		else if (*k == RING_LOW)
+			*k = (uint32_t) (uintptr_t) ring.data;
+		else if (*k == RING_SIZE)
+			*k = (uint32_t) ring.len;
 	}
-	if (filter.len > 0 && !install(own))
+	if (own.len > 0 && !install(&own))
 		elog_fatal("could not restrict the system calls of this process: %m");
-}
-
-/* The verifier compiles a filter of its own, in place of the inherited one. */
-void
-sandbox_enter_verifier(int signal_fd, int event_fd)
-{
-	char why[128];
-
-	verifier_wakeup_fd = event_fd;
-	if (filter.len > 0 && !make_filter(why, sizeof(why)))
-		elog_fatal("could not create the system call filter: %s", why);
-	sandbox_enter(signal_fd, -1);
 }
 
 /* Put the filter into force for this process.  Returns false with errno set. */
 static bool
-install(struct sock_filter *program)
+install(const Filter *filter)
 {
-	struct sock_fprog whole = {.len = filter.len, .filter = program};
+	/* the kernel only reads the instructions */
+	struct sock_fprog whole = {
+		.len = filter->len,
+		.filter = (struct sock_filter *) filter->instructions,
+	};
 
 	/*
 	 * not dumpable: other processes of this user cannot read its memory either
@@ -155,7 +180,7 @@ install(struct sock_filter *program)
 static bool
 try_filter(const void *unused, char *error, size_t error_size)
 {
-	if (!install(instructions))
+	if (!install(&backend_filter))
 		return errtext_fail(
 			error, error_size,
 			"the system does not support system call filters: %s",
@@ -179,33 +204,35 @@ is_possible(void)
 }
 
 /*
- * Build the filter in instructions[].  libseccomp exports only to a descriptor,
+ * Compile the filter's instructions.  libseccomp exports only to a descriptor,
  * hence the memory file.
  */
 static bool
-make_filter(char *error, size_t error_size)
+make_filter(Filter *filter, char *error, size_t error_size)
 {
-	int fd = memfd_create("filter", MFD_CLOEXEC);
+	const int fd = memfd_create("filter", MFD_CLOEXEC);
+	const CompileJob job = {filter->is_for_verifier, fd};
 	bool is_compiled;
 	ssize_t bytes;
 
 	if (fd < 0)
 		return errtext_fail(error, error_size, "%s", strerror(errno));
-	is_compiled = run_in_child(compile, &fd, error, error_size);
-	bytes = pread(fd, instructions, sizeof(instructions), 0);
+	is_compiled = run_in_child(compile, &job, error, error_size);
+	bytes = pread(fd, filter->instructions, sizeof(filter->instructions), 0);
 	close(fd);
 	if (!is_compiled)
 		return false;
 	/* a filter that fills the array may have been cut */
-	if (bytes <= 0 || bytes == (ssize_t) sizeof(instructions))
+	if (bytes <= 0 || bytes == (ssize_t) sizeof(filter->instructions))
 		return errtext_fail(error, error_size, "it is empty or too long");
-	filter.len = (unsigned short) ((size_t) bytes / sizeof(instructions[0]));
+	filter->len =
+		(unsigned short) ((size_t) bytes / sizeof(struct sock_filter));
 	return true;
 }
 
 /*
- * Write the filter to the descriptor *arg.  This function runs in a child of
- * the postmaster, because after a failed allocation libseccomp 2.5 crashes,
+ * Write the filter that the CompileJob asks for.  This function runs in a child
+ * of the postmaster, because after a failed allocation libseccomp 2.5 crashes,
  * loops for ever, or reports success with a wrong filter.  The end of the child
  * frees the rules.
  */
@@ -255,7 +282,7 @@ compile(const void *arg, char *error, size_t error_size)
 		{SCMP_SYS(setsockopt), SOL_SOCKET, SO_LINGER},
 		{SCMP_SYS(setsockopt), IPPROTO_TCP, TCP_WINDOW_CLAMP},
 	};
-	const int *fd = arg;
+	const CompileJob *job = arg;
 	scmp_filter_ctx rules;
 	int rc;
 
@@ -273,11 +300,10 @@ compile(const void *arg, char *error, size_t error_size)
 							  SCMP_A0(SCMP_CMP_EQ, CLIENT_FD, 0),
 							  SCMP_A1(SCMP_CMP_EQ, options[i].level, 0),
 							  SCMP_A2(SCMP_CMP_EQ, options[i].name, 0));
-	if (verifier_wakeup_fd >= 0)
+	if (job->is_for_verifier)
 		rc = rc ||
-			 seccomp_rule_add(
-				 rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
-				 SCMP_A0(SCMP_CMP_EQ, (scmp_datum_t) verifier_wakeup_fd, 0)) ||
+			 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
+							  SCMP_A0(SCMP_CMP_EQ, EVENT_FD, 0)) ||
 			 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(kill), 1,
 							  SCMP_A1(SCMP_CMP_EQ, WAKEUP_SIGNAL, 0));
 	rc = rc ||
@@ -298,7 +324,7 @@ compile(const void *arg, char *error, size_t error_size)
 			 SCMP_A2(SCMP_CMP_EQ, MADV_REMOVE, 0)) ||
 		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
 						  SCMP_A1(SCMP_CMP_EQ, TCGETS, 0)) ||
-		 seccomp_export_bpf(rules, *fd);
+		 seccomp_export_bpf(rules, job->fd);
 	if (errno == ENOMEM)
 		return errtext_fail(error, error_size, "out of memory");
 	return rc == 0 || errtext_fail(error, error_size, "libseccomp rejected it");

@@ -13,7 +13,7 @@
 	"To start the server anyway, use --backend-sandbox=false; doc/access/security.md describes the consequences."
 
 /*
- * Postmaster, before the first fork: make the filter, and try it in a child.
+ * Postmaster, before the first fork: make the filters, and try one in a child.
  * Does nothing if the setting backend_sandbox is off.  False with a line in
  * error if the system has no such filters.
  */
