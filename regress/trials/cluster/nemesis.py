@@ -34,7 +34,7 @@ def fault(function):
 
 
 @contextlib.contextmanager
-def _repeating(action, pause_seconds):
+def repeating(action, pause_seconds):
     """Run the action again and again beside the trial.  Its requests may fail."""
     is_over = threading.Event()
 
@@ -179,7 +179,7 @@ def cut_links(trial, victim, rng):
 
 @fault
 def break_connections(trial, victim, rng):
-    with _repeating(victim.host.break_peer_connections, rng.choice((0.1, 0.5))):
+    with repeating(victim.host.break_peer_connections, rng.choice((0.1, 0.5))):
         yield
 
 
@@ -201,7 +201,7 @@ def slow_disk(trial, victim, rng):
         with victim.host.hanging_disk():
             threading.Event().wait(rng.uniform(0.02, 0.4))
 
-    with _repeating(stall, 0.012):
+    with repeating(stall, 0.012):
         yield
 
 
@@ -270,7 +270,7 @@ def defragment(trial, victim, rng):
         )
         victim.call('Maintenance/Defragment', timeout=1)
 
-    with _repeating(rewrite, 0.5):
+    with repeating(rewrite, 0.5):
         yield
 
 
@@ -284,7 +284,7 @@ def move_leader(trial, victim, rng):
             targetID=rng.choice(trial.cluster.others(leader)).id,
         )
 
-    with _repeating(move, rng.choice((0.05, 0.5))):
+    with repeating(move, rng.choice((0.05, 0.5))):
         yield
 
 

@@ -76,11 +76,16 @@ def lost_access(write, operations):
 
 
 class Trial:
+    NAME = 'trial'  # of the directory with the logs
+    MEMBER_KIND = claviger.Server
+    MAX_EXTRA_ROUNDS = 0  # that course() may add
+
     def __init__(self, options):
         self.options = options
         self.cluster = hosts.HostedCluster(
             options.members,
             TIMING + SHORT_LOG + CORRUPTION_CHECK + LONG_TOKENS + options.flag,
+            self.MEMBER_KIND,
         )
         self.workload = Workload(self.cluster, options.seed, options.rate)
         self.workload.is_serializable = options.serializable
@@ -130,15 +135,16 @@ class Trial:
     # ---- the course ----
 
     def run(self):
-        rounds = self._plan()
+        rounds = self.plan(self.options.rounds or len(self.options.faults))
         self.cluster.start()
         self.workload.create_cells(
-            ACTIVE_CELLS + NEW_CELLS_PER_ROUND * len(rounds)
+            ACTIVE_CELLS
+            + NEW_CELLS_PER_ROUND * (len(rounds) + self.MAX_EXTRA_ROUNDS)
         )
         self.cluster.enable_auth()
         self.workload.start()
         threading.Thread(target=self._note_absences, daemon=True).start()
-        for number, names in enumerate(rounds):
+        for number, names in enumerate(self.course(rounds)):
             rng = random.Random('%s round %d' % (self.options.seed, number))
             # Otherwise the faults hit a cluster that still recovers from the
             # last ones.
@@ -146,7 +152,7 @@ class Trial:
                 number == 0 or names[0] in CHANGE_MEMBERS or rng.random() < 0.7
             )
             if is_healthy:
-                self._recover()
+                self.recover()
             self._round(
                 names,
                 rng,
@@ -155,8 +161,12 @@ class Trial:
                 and names[0] not in MAY_STOP_ALL,
             )
             self.workload.first_active += NEW_CELLS_PER_ROUND
-        self._recover()
+        self.recover()
         self.workload.finish()
+
+    def course(self, rounds):
+        """The rounds to run.  A generator can act between them."""
+        return rounds
 
     def _note_absences(self):
         """A member cannot answer while it is stopped, and accepts no connection
@@ -168,7 +178,7 @@ class Trial:
                         self.absences[member.name].append(self.workload.now())
             time.sleep(0.2)
 
-    def _plan(self):
+    def plan(self, nrounds):
         """The names of the faults of each round.  Every fault has its turn
         before one is repeated."""
         rng = random.Random(self.options.seed)
@@ -183,7 +193,7 @@ class Trial:
                 companions,
                 min(len(companions), rng.randrange(self.options.together)),
             )
-            for _ in range(self.options.rounds or len(names))
+            for _ in range(nrounds)
         ]
 
     def _round(self, names, rng, must_go_on):
@@ -205,7 +215,7 @@ class Trial:
                     if member.state() != 'ready'
                 )
                 faults.enter_context(
-                    FAULTS[name](self, victim, random.Random(rng.random()))
+                    self.fault(name, victim, random.Random(rng.random()))
                 )
                 time.sleep(rng.choice((0, 0.05, 0.2, 0.7)))
             time.sleep(min(rng.choice(FAULT_SECONDS), self.options.longest))
@@ -219,6 +229,9 @@ class Trial:
         self.revive()
         self.say('healed')
 
+    def fault(self, name, victim, rng):
+        return FAULTS[name](self, victim, rng)
+
     def _writers_from_now(self):
         """A function that returns the names of the members that have
         acknowledged a new write."""
@@ -231,7 +244,7 @@ class Trial:
             and op.outcome == model.OK
         } - {GO_MEMBER}
 
-    def _recover(self):
+    def recover(self):
         """Wait until the clients have written through every member, and have
         done some more work."""
         begin, first = self.workload.now(), len(self.workload.operations)
@@ -454,7 +467,7 @@ def parse(arguments):
     return parser.parse_args(arguments)
 
 
-def main(arguments):
+def main(arguments, kind=Trial):
     options = parse(arguments)
     # before the namespaces, which do not reach the module proxy
     problem = goclient.build()
@@ -466,7 +479,7 @@ def main(arguments):
         print('1..0 # SKIP %s' % reason)
         return
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    tap, trial, errors = claviger.Tap(), Trial(options), []
+    tap, trial, errors = claviger.Tap(), kind(options), []
 
     def report(claim, complaints):
         tap.ok(
@@ -497,7 +510,7 @@ def main(arguments):
             os.path.join(
                 claviger.BUILDDIR,
                 'logs',
-                'trial-%d-%d' % (options.members, options.seed),
+                '%s-%d-%d' % (trial.NAME, options.members, options.seed),
             )
         )
     tap.done()
