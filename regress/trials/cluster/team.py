@@ -42,7 +42,8 @@ WEIGHTS = {
     'statement': 4,
 }
 # A statement may fail for any other reason, because they come in any order.
-SYNTAX_ERROR = '42601'
+# The previous release does not know RATE LIMIT.
+SYNTAX_ERROR = re.compile('42601(?!.*"RATE")')
 EXPECTED_OUTCOME = re.compile(
     'ok|UNAVAILABLE|DEADLINE_EXCEEDED|.*(lease not found|storage limit)'
 )
@@ -92,10 +93,10 @@ class Team:
         ] + [
             '%s: %s' % (kind, outcome)
             for kind, outcome in self.outcomes
-            if not (
-                SYNTAX_ERROR not in outcome
+            if (
+                SYNTAX_ERROR.match(outcome)
                 if kind == 'statement'
-                else EXPECTED_OUTCOME.match(outcome)
+                else not EXPECTED_OUTCOME.match(outcome)
             )
         ]
 

@@ -169,8 +169,9 @@ class UpgradeTrial(trial.Trial):
 
     def _rounds_to_finalize(self):
         """The statement follows the first fault of each round, so the other
-        faults may hit while the members apply it."""
-        for first, *others in self.plan(MAX_ROUNDS_TO_FINALIZE):
+        faults may hit while the members apply it.  The first round makes sure
+        that it also meets a member that is down."""
+        for first, *others in ['kill'], *self.plan(MAX_ROUNDS_TO_FINALIZE - 1):
             yield [first, 'finalize', *others]
             if self.finalize_results['ok']:
                 return
