@@ -103,9 +103,9 @@ def snapshot_roles(members):
     for member in members:
         role = ADMITS if member.initial_state == 'existing' else SENDS_SNAPSHOT
         for release, found in member.matches(FETCHED_LINE):
-            sender, *others = senders[member.id, found['records']]
-            if not others:
-                yield sender, role, release
+            candidates = senders[member.id, found['records']]
+            if len(candidates) == 1:
+                yield min(candidates), role, release
             role = SENDS_SNAPSHOT
 
 
