@@ -44,8 +44,10 @@ WEIGHTS = {
 # A statement may fail for any other reason, because they come in any order.
 # The previous release does not know RATE LIMIT.
 SYNTAX_ERROR = re.compile('42601(?!.*"RATE")')
+# A grant or a revocation that times out is UNKNOWN (doc/applications/api.md).
 EXPECTED_OUTCOME = re.compile(
-    'ok|UNAVAILABLE|DEADLINE_EXCEEDED|.*(lease not found|storage limit)'
+    'ok|UNAVAILABLE|DEADLINE_EXCEEDED|UNKNOWN etcdserver: request timed out'
+    '|.*(lease not found|storage limit)'
 )
 
 
