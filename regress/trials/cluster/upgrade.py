@@ -222,31 +222,33 @@ class UpgradeTrial(trial.Trial):
             if not roles[one, role, other]
         ]
 
+    def mismatches(self):
+        if not self.nmixed_checks:
+            return ['no corruption check has compared the releases']
+        return [
+            '%s: %s' % (member, line)
+            for member, line in self.log_lines()
+            if MISMATCH_LINE.search(line)
+        ]
+
+    def unfinalized(self):
+        if not self.finalize_results['ok']:
+            return ['it has never succeeded', *self.finalize_results]
+        return [
+            member
+            for member in self.cluster
+            if (member.in_force(), member.marker()) != (NEWEST, NEWEST)
+        ]
+
     def complaints(self):
         yield from super().complaints()
         yield 'each release has had each role for the other', [
             'never: %s %s %s' % (RELEASES[one], role, RELEASES[other])
             for one, role, other in self.missing_roles()
         ]
-        yield 'the corruption check compares the releases, and finds no difference', [
-            '%s: %s' % (member, line)
-            for member, line in self.log_lines()
-            if MISMATCH_LINE.search(line)
-        ] + [
-            'it has never compared them'
-        ] * (
-            not self.nmixed_checks
-        )
-        yield 'the team meets its storage limit, and no unexpected error', self.team.problems()
-        yield 'FINALIZE UPGRADE succeeds during faults, and reaches every member', [
-            '%s has format %d' % (member, member.marker())
-            for member in self.cluster
-            if (member.in_force(), member.marker()) != (NEWEST, NEWEST)
-        ] + [
-            'it has never succeeded'
-        ] * (
-            not self.finalize_results['ok']
-        )
+        yield 'no corruption check finds a difference', self.mismatches()
+        yield 'the team gets the expected answers', self.team.problems()
+        yield 'FINALIZE UPGRADE reaches every member', self.unfinalized()
 
     def summarize(self):
         super().summarize()
