@@ -4,52 +4,25 @@
 Grafana replaces its macros and sends the rest in the simple protocol.  The user
 has the permissions that the README of the dashboard gives.
 """
-import datetime
 import json
 import os
-import re
 
 import psycopg
 
 import claviger
+from claviger.client import grafana
 
 import consoles
 
 TAP = claviger.Tap()
 DASHBOARD = os.path.join(claviger.TOP, 'contrib', 'grafana', 'dashboard.json')
-INTERVAL_S = 30
 # what may have no rows here
 EMPTY = ('Alarms',)
 
 
-def replace_macros(sql):
-    """As macros.go of Grafana's data source does."""
-    now = datetime.datetime.now(datetime.timezone.utc)
-    instant = lambda time: "'%s'" % time.strftime('%Y-%m-%dT%H:%M:%S.%fZ')
-    # the longer name first
-    sql = sql.replace('$__interval_ms', str(INTERVAL_S * 1000)).replace(
-        '$__interval', '%ds' % INTERVAL_S
-    )
-    sql = re.sub(
-        r'\$__timeFilter\((\w+)\)',
-        lambda m: '%s BETWEEN %s AND %s'
-        % (
-            m[1],
-            instant(now - datetime.timedelta(hours=1)),
-            instant(now + datetime.timedelta(hours=1)),
-        ),
-        sql,
-    )
-    return re.sub(
-        r'\$__timeGroupAlias\((\w+), (\d+)s(, 0)?\)',
-        r'floor(extract(epoch from \1)/\2)*\2 AS "time"',
-        sql,
-    )
-
-
 def run(connection, target):
     """(names of the columns, rows)"""
-    sql = replace_macros(target['rawSql'])
+    sql = grafana.replace_macros(target['rawSql'])
     if '$' in sql:
         raise ValueError('unknown macro: ' + sql)
     cursor = connection.execute(sql)

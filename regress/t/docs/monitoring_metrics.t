@@ -21,8 +21,6 @@ ETCD_SELECTORS = '''
     grpc_server_handling_seconds_bucket{grpc_type="unary"}
     grpc_server_handled_total{grpc_code=~"DataLoss|DeadlineExceeded|FailedPrecondition|Internal|ResourceExhausted|Unavailable|Unknown"}
     '''
-# tools/clav_backup.t checks these
-FROM_CLAV_BACKUP = {'claviger_backup_last_success_time_seconds'}
 cluster = monitoring.start_cluster(2)
 member = cluster[0]
 
@@ -138,7 +136,10 @@ for what, text in (
     ('manual', monitoring.MANUAL.replace(ETCD_ONLY, '')),
 ):
     named = metrics_in(text)
-    missing = set(itertools.filterfalse(is_exported, named)) - FROM_CLAV_BACKUP
+    missing = (
+        set(itertools.filterfalse(is_exported, named))
+        - monitoring.FROM_CLAV_BACKUP
+    )
     TAP.ok(
         named and not missing,
         'the %d metrics in the %s exist' % (len(named), what),

@@ -27,9 +27,11 @@ QUERIES = [
     for target in panel.get('targets', [])
 ]
 QUOTA = 2000000
+# no member exports these, and tools/clav_backup.t checks them
+FROM_CLAV_BACKUP = {'claviger_backup_last_success_time_seconds'}
 
 
-def start_cluster(size):
+def start_cluster(size, **options):
     """With certificates, a revocation list, archives, encryption, an audit
     log, authentication and a storage limit.  cluster.eve is the token of a
     plain user."""
@@ -37,6 +39,7 @@ def start_cluster(size):
         size,
         ['--quota-backend-bytes=%d' % QUOTA, '--metrics=extensive'],
         peer_tls=True,
+        **options,
     )
     files = os.path.join(cluster.certificates, 'clients')
     authority = certs.Authority(files)

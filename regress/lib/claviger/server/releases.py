@@ -53,11 +53,11 @@ def previous_chart(tap):
 
 
 @functools.cache
-def previous_bindir():
-    """The directory of the previous release's programs.
+def previous_tree():
+    """The source tree of the previous release.
 
-    The first test that asks builds them and their modules, which takes
-    minutes.  They are kept below the build directory for later tests.
+    The first test that asks builds its programs and modules, which takes
+    minutes.  The tree is kept below the build directory for later tests.
     """
     top = os.path.join(claviger.BUILDDIR, 'release-' + PREVIOUS_RELEASE)
     # the variables of an enclosing make must not select another flavour
@@ -82,7 +82,12 @@ def previous_bindir():
         )
     if made.returncode != 0:
         raise RuntimeError('could not build %s:\n%s' % (top, made.stdout))
-    return os.path.join(top, 'build', 'bin')
+    return top
+
+
+def previous_bindir():
+    """The directory of the previous release's programs."""
+    return os.path.join(previous_tree(), 'build', 'bin')
 
 
 def injections(newest):
