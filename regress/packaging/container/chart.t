@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """The commands of doc/administration/kubernetes.md, on a real kubelet
 (node.py)."""
-import json
 import re
 
 import claviger
@@ -17,6 +16,8 @@ from trial import (
     SHELL,
     TAP,
     blocks,
+    claim_backup_volume,
+    generate_keys,
     get,
     lose_volumes,
     run,
@@ -271,13 +272,7 @@ def test_new_certificate():
 
 def test_encryption():
     store, upgrades = blocks('Encryption')
-    run(
-        re.search(
-            r'^\(umask 077; openssl rand -hex 32 >master.key.*?(?=^```)',
-            document.read('administration/encryption.md'),
-            re.M | re.S,
-        )[0]
-    )
+    generate_keys()
     run(store + upgrades)
     TAP.equal(
         sql('SELECT count(*) FROM members WHERE is_encrypted'),
@@ -335,21 +330,7 @@ def test_scaling():
 
 
 def test_backup_and_restore():
-    NODE.add_volumes(1)
-    run(
-        'kubectl create -f -',
-        json.dumps(
-            {
-                'apiVersion': 'v1',
-                'kind': 'PersistentVolumeClaim',
-                'metadata': {'name': 'snapshots'},
-                'spec': {
-                    'accessModes': ['ReadWriteOnce'],
-                    'resources': {'requests': {'storage': '1Gi'}},
-                },
-            }
-        ),
-    )
+    claim_backup_volume()
     SHELL.env['SNAPSHOT'] = re.search(
         r"saved '.*/(.*)'", run(blocks('Backup')[0])
     )[1]

@@ -9,12 +9,16 @@ import tempfile
 
 import claviger
 from claviger.deployment import document
+from claviger.server import releases
 
 # not in the build directory, where make would take the files *.d of a Debian
 # system for its own
 WORK = os.path.abspath(claviger.BUILDDIR) + '-container'
 # the image as a file, for "podman load" and "ctr images import"
 ARCHIVE = os.path.join(WORK, 'claviger.tar')
+PREVIOUS_ARCHIVE = os.path.join(
+    WORK, 'claviger-%s.tar' % releases.PREVIOUS_RELEASE
+)
 IS_INSIDE = sys.argv[-1] == 'inside'
 
 # crun refuses hosts that mix both versions of cgroups, and not every host may
@@ -29,23 +33,46 @@ events_logger = "file"
 
 
 def build():
-    """Run the manual's command, on a Debian from mmdebstrap.  podman keeps the
-    layers for the next time."""
+    """Build the image of this tree.  podman keeps the layers for the next
+    time."""
+    _build(claviger.TOP, 'latest', ARCHIVE)
+
+
+def build_previous():
+    """Build the image of the previous release, with that release's own
+    Containerfile.  It never changes, so it is built only once."""
+    if not os.path.exists(PREVIOUS_ARCHIVE):
+        _build(
+            releases.previous_source(),
+            releases.PREVIOUS_RELEASE,
+            PREVIOUS_ARCHIVE,
+        )
+
+
+def _build(top, tag, archive):
+    """Run the manual's command in the directory `top`, on a Debian from
+    mmdebstrap."""
+    command = document.blocks('administration/container.md', 'Build the image')[
+        0
+    ].replace(
+        ' -t claviger ',
+        f' --network host --build-arg BASE=localhost/debian -t claviger:{tag} ',
+    )
     os.makedirs(WORK, exist_ok=True)
     shell = document.Shell(CONTAINERS_CONF=WORK + '/containers.conf')
     with open(WORK + '/lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shell.run('cat >$CONTAINERS_CONF', CONTAINERS_CONF)
         shell.run(
-            f'''cd {claviger.TOP}
+            f'''cd {top}
             podman() {{ command podman --root {WORK}/storage --runroot {WORK}/run "$@"; }}
             if ! podman image exists localhost/debian; then
                 . src/tools/packages.sh
                 bootstrap_debian - --format=tar | podman import - localhost/debian
             fi
-            {document.blocks('administration/container.md', 'Build the image')[0].replace(' -t ', ' --network host --build-arg BASE=localhost/debian -t ')}
-            podman save claviger >{ARCHIVE}.new
-            mv {ARCHIVE}.new {ARCHIVE}'''
+            {command}
+            podman save claviger:{tag} >{archive}.new
+            mv {archive}.new {archive}'''
         )
 
 

@@ -127,9 +127,9 @@ class Machine:
             ctr -n k8s.io images import {images.ARCHIVE}'''
         )
 
-    def tag_image(self, tag):
+    def tag_image(self, tag, source='latest'):
         self.shell.run(
-            f'ctr -n k8s.io images tag localhost/claviger:latest {REPOSITORY}:{tag}'
+            f'ctr -n k8s.io images tag localhost/claviger:{source} {REPOSITORY}:{tag}'
         )
 
     def launch_kubelet(self, flags):

@@ -86,6 +86,36 @@ def wait_ready():
     run('kubectl rollout status statefulset/claviger --timeout 5m')
 
 
+def generate_keys():
+    """Write master.key and recovery.pub."""
+    run(
+        re.search(
+            r'^\(umask 077; openssl rand -hex 32 >master.key.*?(?=^```)',
+            document.read('administration/encryption.md'),
+            re.M | re.S,
+        )[0]
+    )
+
+
+def claim_backup_volume():
+    """Create the claim "snapshots", and a volume for it."""
+    NODE.add_volumes(1)
+    run(
+        'kubectl create -f -',
+        json.dumps(
+            {
+                'apiVersion': 'v1',
+                'kind': 'PersistentVolumeClaim',
+                'metadata': {'name': 'snapshots'},
+                'spec': {
+                    'accessModes': ['ReadWriteOnce'],
+                    'resources': {'requests': {'storage': '1Gi'}},
+                },
+            }
+        ),
+    )
+
+
 def lose_volumes(*pods):
     """kubectl's own wait can last forever if a pod of the same name has already
     taken the place of the deleted one."""
@@ -102,5 +132,6 @@ def lose_volumes(*pods):
 
 
 run('mkdir contrib; cp -r %s/contrib/helm contrib' % claviger.TOP)
-NODE.tag_image(re.search(r'claviger (\S+)', run('claviger --version'))[1])
+RELEASE = re.search(r'claviger (\S+)', run('claviger --version'))[1]
+NODE.tag_image(RELEASE)
 NODE.add_volumes(3)

@@ -52,6 +52,16 @@ def previous_chart(tap):
     )
 
 
+def previous_source():
+    """A temporary directory with the source tree of the previous release."""
+    top = tempfile.mkdtemp(prefix='source-', dir=claviger.TMP)
+    if not _extract_previous(top):
+        raise RuntimeError(
+            'the history of this tree lacks release ' + PREVIOUS_RELEASE
+        )
+    return top
+
+
 @functools.cache
 def previous_tree():
     """The source tree of the previous release.

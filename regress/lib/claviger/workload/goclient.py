@@ -13,6 +13,7 @@ import json
 import os
 import subprocess
 import threading
+import time
 
 import claviger
 
@@ -126,10 +127,16 @@ class RootClient:
 class Load:
     """Each writer counts in a key of its own, with one put at a time.
     claviger.Writer is unsuitable, because the retries and the failover of
-    etcd's Go client are under test."""
+    etcd's Go client are under test.
 
-    def __init__(self, endpoints, password, writers, **env):
+    The keys are k0, k1 and so on, after `prefix`.  A writer waits for `pause`
+    seconds between its puts.
+    """
+
+    def __init__(self, endpoints, password, writers, prefix='', pause=0, **env):
         self.client = RootClient(password, **env)
+        self.keys = ['%sk%d' % (prefix, i) for i in range(writers)]
+        self.pause = pause
         self.endpoints = endpoints
         self.results = [[] for _ in range(writers)]
         self.is_over = False
@@ -147,11 +154,12 @@ class Load:
             self.results[i].append(
                 self.client.put(
                     self.endpoints,
-                    'k%d' % i,
+                    self.keys[i],
                     '%d/%d' % (i, n),
                     30 * claviger.SLOW,
                 )
             )
+            time.sleep(self.pause)
 
     def failures_during(self, step):
         """The failed puts from the beginning of the step until each writer has
@@ -182,8 +190,8 @@ class Load:
         text."""
         return [
             problem
-            for i, results in enumerate(self.results)
-            for problem in _lost_or_repeated(results, get('k%d' % i))
+            for key, results in zip(self.keys, self.results)
+            for problem in _lost_or_repeated(results, get(key))
         ]
 
 
