@@ -136,7 +136,9 @@ def renew_user(member):
 
 
 def log_out(member):
-    session = console.Client(member, 'token', RNG.choice(tokens))
+    tokens.append(SSO.token(RNG.choice(SUBJECTS), 'console', 'dev'))
+    token = RNG.choice((tokens[-1], RNG.choice(tokens)))
+    session = console.Client(member, 'token', token)
     try:
         session.ask('LOGOUT')
     finally:
@@ -252,7 +254,7 @@ for number in range(STEPS):
     member = RNG.choice(cluster)
     step = RNG.choice(REQUESTS + STATEMENTS + REFUSED_STATEMENTS)
     if succeeds(member, step):
-        succeeded.add(step)
+        succeeded.add((member, step))
     if answers := disagreement():
         disagreements.append('step %d: %r and %r' % (number, *answers))
     if number % 10 == 0 and any(counted('failed_total')):
@@ -268,10 +270,11 @@ TAP.ok(catchup.are_equal(cluster), 'the releases compute the same Hash')
 TAP.is_empty(disagreements, 'a token has the same access at both members')
 TAP.is_empty(
     [
-        getattr(step, '__name__', step)
+        '%s: %s' % (member, getattr(step, '__name__', step))
+        for member in cluster
         for step in {*REQUESTS, *STATEMENTS, *REFUSED_STATEMENTS}
-        if (step in succeeded) == (step in REFUSED_STATEMENTS)
+        if ((member, step) in succeeded) == (step in REFUSED_STATEMENTS)
     ],
-    'each request has succeeded, unless it needs the new format',
+    'each request has succeeded at each member, unless it needs the new format',
 )
 TAP.done()
