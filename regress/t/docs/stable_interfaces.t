@@ -48,7 +48,6 @@ ANNOUNCED = [
         'most of its chapters have moved',
     ),
     ('scripts', 'SELECT key FORM keys', 'may get another SQLSTATE'),
-    ('scripts', r'^limits.sql \d+: \\gexec', "a query for relkind 'v'"),
     (
         'queries',
         r'-> (amhandler|typ(analyze|input|output|mod(in|out)|receive|send|subscript))$',
@@ -339,11 +338,28 @@ def statements_of(script):
     assert not pending, pending
 
 
+def tables_of(session):
+    rows = session.ask(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'"
+    )
+    return [name for name, in rows]
+
+
+@functools.cache
+def is_old_table():
+    """A condition on pg_class that selects the same tables in each release."""
+    server = start_console(OLD)
+    tables = tables_of(server.console(password='root'))
+    server.stop()
+    return 'relname IN (%s)' % ', '.join(map(repr, tables))
+
+
 def scripts(release):
     """What psql prints for each statement of the SQL tests, without the wording
     of messages and the rows of reports, and the fields of the audit events."""
     seen = {}
     for path, script in OLD.texts('regress/**/console/sql/*.sql').items():
+        script = script.replace("relkind = 'v'", is_old_table())
         server, statements = start_console(release), list(statements_of(script))
         printed = server.psql(
             ''.join(each + '\\echo @@\n' for each in statements),
@@ -393,10 +409,8 @@ def queries(release):
     """The columns of each table and of each query that succeeds."""
     seen, server = {}, start_console(release)
     session = server.console(password='root')
-    tables = session.ask(
-        "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'"
-    )
-    for query in documented_queries() + ['TABLE ' + name for name, in tables]:
+    tables = tables_of(session)
+    for query in documented_queries() + ['TABLE ' + name for name in tables]:
         if session.error(grafana.replace_macros(query)) is None:
             seen |= {
                 '%s -> %s' % (query, name): oid for name, oid in session.columns
@@ -823,7 +837,13 @@ def compare(area, others):
         new, problems = area(release), []
         for item, value in old.items():
             if new.get(item, ABSENT) != value:
-                excuses = [row for row in announced if re.search(row[1], item)]
+                # a column's type may change, but its query must still work
+                excuses = [
+                    row
+                    for row in announced
+                    if re.search(row[1], item)
+                    and (item in new or area is not queries)
+                ]
                 used.update(excuses)
                 if not excuses:
                     problems.append(
