@@ -311,12 +311,10 @@ def check_routine_tasks(admin):
         'ssh $host head -n 1 /etc/claviger/master.key',
         commands('Replace the master key'),
     )
-    admin.check(
-        'the command that finalizes an upgrade succeeds', commands('Upgrade')
-    )
 
 
 def check_package_upgrade(system):
+    """The cases that the real upgrade in upgrade.t does not have."""
     admin.must(
         repack(
             '/deb/claviger{,-tools,-contrib}_*.deb',
@@ -327,35 +325,30 @@ def check_package_upgrade(system):
     settings = system.must(
         'cat /etc/default/claviger /etc/claviger/snapshot.env'
     )
-    for change, directory, version in ('upgrade', '/next', r'\+1'), (
-        'downgrade',
-        '/deb',
-        r'(?<!\+1)',
-    ):
-        admin.check(
-            f'the commands of step 1 {change} a host, although its configuration files have changed on both sides',
-            f'''set -o pipefail; cd {directory}; HOSTS=kv1\n{INSTALL_PACKAGES}
-                    ssh kv1 'systemctl is-active claviger && dpkg-query -W claviger' ''',
-            version + r'\n\Z',
-        )
-        tap.equal(
-            system.must('cat /etc/default/claviger /etc/claviger/snapshot.env'),
-            settings,
-            'the host keeps its settings',
-        )
+    admin.check(
+        'the commands of step 1 upgrade a host, although its configuration files have changed on both sides',
+        f'''set -o pipefail; cd /next; HOSTS=kv1\n{INSTALL_PACKAGES}
+        ssh kv1 'systemctl is-active claviger && dpkg-query -W claviger' ''',
+        r'\+1\n\Z',
+    )
+    tap.equal(
+        system.must('cat /etc/default/claviger /etc/claviger/snapshot.env'),
+        settings,
+        'the host keeps its settings',
+    )
 
     system.check(
         'an upgrade does not stop a server whose data format is too old to start again',
         '''
         systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
         sed -i '1s/.*/format 7/' /var/lib/claviger/claviger.version
-        dpkg -i /deb/claviger_*.deb
+        dpkg --force-confold -i /deb/claviger{,-tools,-contrib}_*.deb
         [ $pid = $(systemctl show -p MainPID claviger) ]''',
         'Save a snapshot while it still runs',
     )
 
 
-def check_tarball_upgrade(system):
+def check_install_service(system):
     system.must(
         'cp -a /opt/claviger-* /root/next; cp -a /root/next /opt/claviger-next'
     )
@@ -371,18 +364,6 @@ def check_tarball_upgrade(system):
         done
         ! grep -r next/bin /usr/local/lib/systemd''',
         r'in /opt or /usr/local.*(must belong to root.*){4}',
-    )
-    system.check(
-        'an upgrade keeps the settings, and takes effect at the next restart',
-        '''
-        pid=$(systemctl show -p MainPID claviger); before=$(cat /etc/default/claviger /etc/claviger/snapshot.env)
-        /opt/claviger-next/install-service
-        [ $pid = $(systemctl show -p MainPID claviger) ]
-        [ "$before" = "$(cat /etc/default/claviger /etc/claviger/snapshot.env)" ]
-        rm -r /opt/claviger-[0-9]*; systemctl restart claviger; systemctl start claviger-snapshot
-        readlink /proc/$(systemctl show --value -p MainPID claviger)/exe /usr/local/bin/etcdctl
-        test -f /usr/local/share/man/man1/clav_ctl.1''',
-        '/opt/claviger-next/bin/claviger\n/opt/claviger-next/bin/etcdctl',
     )
     system.check(
         "the manual's commands remove the installation, and keep the data",
@@ -516,7 +497,7 @@ with hosts() as systems:
         r'\Afails\nfails\n\Z',
     )
 
-    (check_tarball_upgrade if FROM_TARBALL else check_package_upgrade)(
+    (check_install_service if FROM_TARBALL else check_package_upgrade)(
         systems[1]
     )
 tap.done()
