@@ -24,7 +24,7 @@ FUNCTIONS, REPLACE_CA, REQUESTS = document.blocks(
 REQUEST_BILLING = re.search(
     '`(request admin/clients.*?)`', document.read('access/certificates.md')
 )[1]
-START_LOOP = document.blocks('production.md', production.STEPS[2])[0]
+START_LOOP = document.blocks('production.md', '3. Start the members')[0]
 REVOKE, REPLACE = document.blocks('production.md', 'Replace a member')
 BILLING = '/srv/claviger/admin/clients/billing'
 STAND_IN = '''vault() {

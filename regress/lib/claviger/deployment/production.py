@@ -19,20 +19,25 @@ from claviger.storage import loopvolume
 
 WORK = tempfile.mkdtemp()
 NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
-STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
 VARIABLES = ''.join(
     re.findall(
         r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')
     )
 )
 FROM_TARBALL = os.environ.get('INSTALL_FROM') == 'tarball'
-INSTALL = ''.join(
-    document.blocks('production.md', STEPS[0])[n]
-    for n in (0, 1 + FROM_TARBALL, 3)
-)
-INIT, START, SNAPSHOTS, APPLICATIONS = (
-    ''.join(document.blocks('production.md', step)) for step in STEPS[1:]
-)
+
+
+def steps(chapter):
+    """The commands of each numbered step in some release's production.md."""
+    install, *others = (
+        document.blocks(chapter, heading)
+        for heading in re.findall(r'(?m)^### (\d\. .*)', document.read(chapter))
+    )
+    del install[2 - FROM_TARBALL]
+    return [''.join(blocks) for blocks in (install, *others)]
+
+
+INSTALL, INIT, START, SNAPSHOTS, APPLICATIONS = steps('production.md')
 (NEW_MASTER_KEY,) = document.blocks('production.md', 'Replace the master key')
 CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks(
     'production.md', 'Renew the certificates'
@@ -80,10 +85,11 @@ def connect(pids):
 
 
 @contextlib.contextmanager
-def hosts(memory={}, on_cloud_volumes=()):
+def hosts(memory={}, on_cloud_volumes=(), install=True):
     """A System for each of NAMES, after the chapter's first step has installed
-    Claviger.  memory has a Cgroup for each name whose memory is limited.  Each
-    host that on_cloud_volumes names has all its files on one such volume."""
+    Claviger from /deb, unless install is false.  memory has a Cgroup for each
+    name whose memory is limited.  Each host that on_cloud_volumes names has all
+    its files on one such volume."""
     os.chdir(TOP)
     with contextlib.ExitStack() as stack:
         for name in on_cloud_volumes:
@@ -110,7 +116,9 @@ def hosts(memory={}, on_cloud_volumes=()):
             'the hosts are up',
             'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done',
         )
-        systems[0].check(
-            'Claviger is installed', 'set -x -o pipefail; cd /deb\n' + INSTALL
-        )
+        if install:
+            systems[0].check(
+                'Claviger is installed',
+                'set -x -o pipefail; cd /deb\n' + INSTALL,
+            )
         yield systems

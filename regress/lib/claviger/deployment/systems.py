@@ -2,12 +2,14 @@
 (regress/packaging/package/boot).  Needs root and cgroup2."""
 
 import contextlib
+import ctypes
 import re
 import subprocess
 import tempfile
 
 from claviger import Tap, wait_until
 from claviger.faults import cgroup
+from claviger.faults.hosts import CLONE_NEWNET
 
 tap = Tap()
 
@@ -61,6 +63,13 @@ class System:
     def soon(self, name, script):
         wait_until(lambda: self.run(script).returncode == 0, 60, 0.3)
         self.check(name, script)
+
+    def join_network(self):
+        """Move the test into the system's network, before it first uses gRPC."""
+        with open(f'/proc/{self.pid}/ns/net') as namespace:
+            libc = ctypes.CDLL(None, use_errno=True)
+            if libc.setns(namespace.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), 'could not join the network')
 
     def journal(self):
         return self.run('journalctl -n 15').stdout if self.enter else ''

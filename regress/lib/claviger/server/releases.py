@@ -10,8 +10,10 @@ real release, which it builds from the history.  RealIfLong is the second kind
 with LONG=1, and otherwise the first.
 """
 
+import contextlib
 import fcntl
 import functools
+import glob
 import os
 import re
 import subprocess
@@ -52,52 +54,76 @@ def previous_chart(tap):
     )
 
 
-def previous_source():
-    """A temporary directory with the source tree of the previous release."""
-    top = tempfile.mkdtemp(prefix='source-', dir=claviger.TMP)
+def previous_source(parent=claviger.TMP):
+    """A new directory with the source tree of the previous release."""
+    top = tempfile.mkdtemp(prefix='source-', dir=parent)
     if not _extract_previous(top):
+        os.rmdir(top)
         raise RuntimeError(
             'the history of this tree lacks release ' + PREVIOUS_RELEASE
         )
     return top
 
 
-@functools.cache
-def previous_tree():
-    """The source tree of the previous release.
-
-    The first test that asks builds its programs and modules, which takes
-    minutes.  The tree is kept below the build directory for later tests.
-    """
+@contextlib.contextmanager
+def _locked_tree():
+    """The source of the previous release, for one test at a time.  It is kept
+    below the build directory, with whatever is built in it."""
     top = os.path.join(claviger.BUILDDIR, 'release-' + PREVIOUS_RELEASE)
-    # the variables of an enclosing make must not select another flavour
-    env = {'PATH': os.environ['PATH'], 'HOME': os.path.expanduser('~')}
+    os.makedirs(claviger.BUILDDIR, exist_ok=True)
     with open(top + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not os.path.exists(top):
-            new = tempfile.mkdtemp(prefix='release-', dir=claviger.BUILDDIR)
-            if not _extract_previous(new):
-                os.rmdir(new)
-                raise RuntimeError(
-                    'the history of this tree lacks release ' + PREVIOUS_RELEASE
-                )
-            os.rename(new, top)
-        jobs = '-j%d' % len(os.sched_getaffinity(0))
-        made = subprocess.run(
-            ['make', '-s', jobs, '-C', top, 'all', 'contrib'],
-            env=env,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
+            os.rename(previous_source(claviger.BUILDDIR), top)
+        yield os.path.abspath(top)
+
+
+def _make(top, *targets):
+    # the variables of an enclosing make must not select another flavour
+    env = {'PATH': os.environ['PATH'], 'HOME': os.path.expanduser('~')}
+    jobs = '-j%d' % len(os.sched_getaffinity(0))
+    made = subprocess.run(
+        ['make', '-s', jobs, '-C', top, *targets],
+        env=env,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
     if made.returncode != 0:
         raise RuntimeError('could not build %s:\n%s' % (top, made.stdout))
+
+
+@functools.cache
+def previous_tree():
+    """The source tree of the previous release.  The first test that asks builds
+    its programs and modules, which takes minutes."""
+    with _locked_tree() as top:
+        _make(top, 'all', 'contrib')
     return top
 
 
 def previous_bindir():
     """The directory of the previous release's programs."""
     return os.path.join(previous_tree(), 'build', 'bin')
+
+
+def previous_files(target):
+    """The files that the previous release makes with `make deb` or `make
+    tarball`.  The first test that asks builds them, which takes minutes."""
+    pattern = {'deb': 'deb/*.deb', 'tarball': '*-linux-amd64.tar.gz'}[target]
+    with _locked_tree() as top:
+        pattern = os.path.join(top, 'dist', pattern)
+        if not glob.glob(pattern):
+            _make(top, target)
+    return sorted(glob.glob(pattern))
+
+
+def previous_chapter(name):
+    """The path of a chapter in the previous release's manual, which the
+    functions of deployment/document.py accept.  `name` has no suffix, because
+    links.t would look for such a file in today's manual."""
+    with _locked_tree() as top:
+        return os.path.join(top, 'doc', name + '.md')
 
 
 def injections(newest):

@@ -214,7 +214,7 @@ func together(n int, f func(i int)) {
 func main() {
 	programs := map[string]func(){"writer": runWriter, "traffic": runTraffic, "holder": runHolder,
 		"reaction": runReaction, "credentials": runApplications, "soak": runSoak, "resilience": runResilience,
-		"storm": runStorm}
+		"storm": runStorm, "continuity": runContinuity}
 	if run := programs[os.Getenv("CHECKS")]; run != nil {
 		run()
 		return
