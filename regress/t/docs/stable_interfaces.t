@@ -47,7 +47,7 @@ ANNOUNCED = [
         r'doc/claviger/(?!install|monitoring|runbooks)([\w-]+\.md|design/|reference/)',
         'most of its chapters have moved',
     ),
-    ('scripts', 'SELECT key FORM keys', 'may get another SQLSTATE'),
+    ('scripts', 'SELECT key FORM keys', 'may get a different SQLSTATE'),
     (
         'queries',
         r'-> (amhandler|typ(analyze|input|output|mod(in|out)|receive|send|subscript))$',

@@ -62,7 +62,9 @@ def test_commands():
     )
     shell.run(
         ''.join(document.blocks('administration/upgrade.md', 'A single server'))
-        + 'etcdctl put k2 v'
+        + 'etcdctl put k2 v\n'
+        + document.blocks('administration/upgrade.md', 'Finalizing')[0]
+        + 'etcdctl put k3 v'
     )
     shell.run(
         ''.join(
@@ -73,8 +75,8 @@ def test_commands():
     )
     TAP.equal(
         shell.run('etcdctl get --prefix k').split(),
-        ['k1', 'v'],
-        "the manual's downgrade restores the snapshot",
+        ['k1', 'v', 'k2', 'v'],
+        "the manual's downgrade restores the snapshot from before finalizing",
     )
     shell.run('clav_ctl stop -D data')
 
