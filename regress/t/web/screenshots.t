@@ -136,6 +136,7 @@ browser.advance(0)
 browser.visit('denials')
 look('denials')
 browser.click('button', 'Grant', row='/billing/rates')
+browser.find('dialog footer button', 'Grant')
 look('grant')
 for name, address in [
     ('users', 'users'),
