@@ -47,9 +47,11 @@ PANELS = (
         Panel(
             'Shared memory of the store', 'MiB', ['store_file_mib'], None, None
         ),
-        # the history of calls takes six hours to fill its 3 MiB
+        # Bounded records still add 0.4 MiB in the last quarter: the history of
+        # calls, which takes six hours to fill, and the statistics of processes.
+        # The rings and mailboxes vary by about as much.
         Panel(
-            'Shared memory of the control area', 'MiB', ['control_mib'], 0, 0.5
+            'Shared memory of the control area', 'MiB', ['control_mib'], 0, 1
         ),
         Panel('Memory charged to connections', 'MiB', ['charged_mib'], 0.02, 1),
         Panel(
