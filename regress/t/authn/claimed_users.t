@@ -175,6 +175,18 @@ def test_contested():
         ['dev prod', None],
         "a login's token loses the grants when its name becomes contested",
     )
+
+    directory = people.directory_rule('dir', **{'g-ci': None})
+    maps = 'dir /^g-(.+)$ \\1:x\n'
+    configure(directory, maps)
+    token = SERVER.login('g-ci', 'pw')
+    before = readable(SERVER, token=token)
+    configure(directory + rule(A, 'a'), maps + prefix_map('a', 'ci:'))
+    TAP.equal(
+        [before, readable(SERVER, token=token)],
+        ['prod', None],
+        "a login ends when another source's map claims its name",
+    )
     ROOT.ask('DROP USER "ci:x", "ci:prod:x"')
 
 

@@ -225,6 +225,11 @@ def test_finalize():
         )
         assert not squatters[-1].create(key=b'/prod/k').canceled
     releases.wait_reports(MEMBERS)
+    TAP.equal(
+        console_of(SSO.token('cora', 'console')).error('FINALIZE UPGRADE'),
+        '42501',
+        'only an administrator learns which users a map claims',
+    )
     TAP.like(
         refusal_of('FINALIZE UPGRADE'),
         r'The users are "sso:early" \(map sso\), "sso:held" \(map sso\)\.',

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 # build: asan
 # check-long: run LONG=1
 """RATE LIMIT slows one user, and costs no lease, no watch and no other user.

@@ -40,6 +40,8 @@ SELECT username, rpc, keys FROM denials WHERE username <> 'alice';
 CREATE USER mallory PASSWORD 'x';
 ALTER USER root PASSWORD 'x';
 ALTER USER bob PASSWORD 'x';
+ALTER USER nobody RATE LIMIT 10;
+ALTER ROLE nobody RATE LIMIT 10;
 GRANT root TO alice;
 GRANT READ ON ALL KEYS TO app;
 REVOKE READ ON PREFIX '/app/' FROM app;

@@ -312,6 +312,22 @@ test_rule_stops_giving_predefined_role(void **state)
 	buf_free(&roles);
 }
 
+/* Without rules, no map owns the name, so the grants must not be inherited. */
+static void
+test_qualified_token_needs_rules(void **state)
+{
+	Identity user = external;
+	Buf files = {0};
+	char error[512];
+
+	hba_encode_files(false, B(""), B(""), B(""), &files);
+	assert_true(hba_install(buf_bytes(&files), error, sizeof(error)));
+	buf_free(&files);
+	assert_true(hba_permits_token(store_draft(), &tls, &user));
+	user.is_qualified = true;
+	assert_false(hba_permits_token(store_draft(), &tls, &user));
+}
+
 static void
 test_trust_with_clientcert(void **state)
 {
@@ -351,6 +367,7 @@ main(void)
 		cmocka_unit_test(test_module_ids),
 		cmocka_unit_test(test_token_needs_its_module),
 		cmocka_unit_test(test_rule_stops_giving_predefined_role),
+		cmocka_unit_test(test_qualified_token_needs_rules),
 		cmocka_unit_test(test_trust_with_clientcert),
 		cmocka_unit_test(test_clientcert_after_failed_search),
 	};
