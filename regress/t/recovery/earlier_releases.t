@@ -41,6 +41,7 @@ import time
 import claviger
 from claviger import ROOT_PASSWORD, Cluster, tool, write
 from claviger.auth.access import BAD_LOGIN, DENIED, outcome
+from claviger.auth.labels import Issuer
 from claviger.client import web
 from claviger.server import releases
 from claviger.storage import archives, encryption, logfiles
@@ -69,9 +70,11 @@ VALID, LOGGED_OUT, *REVOKED = TOKENS = (
     'r' * 32,
     'TheTokenOfAnotherOwner.5',
 )
-HBA = write(
-    'hba',
-    'local all password\nhost root,ann,gone,off,two,lea all password\nhost all,+clav_console all auth_file file=%s tokens=%s\n'
+ISSUER = Issuer(
+    'local all password\n'
+    'host root,ann,gone,off,two,lea all password\n'
+    'host all all auth_jwt map=sso issuer=sso {0}\n'
+    'host all,+clav_console all auth_file file=%s tokens=%s\n'
     % (
         write('users', ''),
         write(
@@ -82,7 +85,7 @@ HBA = write(
                 for token in TOKENS
             ),
         ),
-    ),
+    )
 )
 BEFORE_SNAPSHOT = """
     PUT '/app/a' 'first'; PUT '/app/a' 'second'; PUT '/app/gone' 'x'; PUT '/secret' 'x';
@@ -117,7 +120,7 @@ def new_member(place, *args):
         1,
         [
             *key_options(place),
-            '--hba-file=' + HBA,
+            *ISSUER.args,
             '--listen-web=http://127.0.0.1:%d' % port,
             *args,
         ],
@@ -258,6 +261,33 @@ def add_rare_state(member):
     )
 
 
+def add_state_of_format_9(member):
+    """People with labels, with and without grants of their own, rate limits,
+    and a storage limit that has counted a long name and a deletion."""
+    name = 'a-person-with-a-very-long-name'
+    console = member.console()
+    console.ask(
+        """CREATE ROLE shop; GRANT READWRITE ON PREFIX 'k' TO shop;
+        ALTER PREFIX 'k' LIMIT '1MB';
+        CREATE USER "sso:dropped"; ALTER USER "sso:off" NOLOGIN;
+        ALTER ROLE shop RATE LIMIT 5000; ALTER USER ann RATE LIMIT 4000;
+        ALTER USER off RATE LIMIT 3000; ALTER USER off RATE LIMIT NONE"""
+    )
+    people = name, 'granted', 'dropped'
+    for subject in people:
+        assert ISSUER.visit(member, subject, subject.title(), 'shop') is None
+    token = ISSUER.token(name, name.title(), 'shop')
+    for key in 'k1', 'k2':
+        member.put(key, 'x', token=token)
+    member.delete(b'k1', token=token)
+    member.cluster.wait(
+        lambda: len(console.ask('SELECT 1 FROM usage WHERE label IS NOT NULL'))
+        > len(people),
+        'the usage of the people',
+    )
+    console.ask('GRANT reader TO "sso:granted"; DROP USER "sso:dropped"')
+
+
 def record_trial(snapshots):
     member, _ = restore(snapshots / 'plain.db')
     member.console().ask('AUTH ENABLE PERMISSIVE')
@@ -323,6 +353,7 @@ def record_server(place):
     member.restart().put('/app/leased', 'x', lease=1)
     member.console().ask(AFTER_SNAPSHOT)
     add_rare_state(member)
+    add_state_of_format_9(member)
     shutil.copy(
         archives.save(member), place.parent / 'snapshots' / (place.name + '.db')
     )

@@ -22,9 +22,10 @@ sso group:/^(shop|viewer|team-.*)$ +\1
 
 
 class Issuer:
-    """`args` makes a server accept the tokens."""
+    """`args` makes a server accept the tokens.  In `rules`, {0} stands for the
+    options of auth_jwt."""
 
-    def __init__(self):
+    def __init__(self, rules=RULES):
         self._key = SigningKey()
         options = 'audience=kv roles_claim=groups label_claim=name jwks_file='
         keys = claviger.write(
@@ -32,7 +33,7 @@ class Issuer:
         )
         self.args = [
             '--hba-file='
-            + claviger.write('people.hba', RULES.format(options + keys)),
+            + claviger.write('people.hba', rules.format(options + keys)),
             '--ident-file=' + claviger.write('people.ident', MAP),
         ]
 
