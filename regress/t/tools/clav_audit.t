@@ -19,6 +19,7 @@ TAP = claviger.Tap()
 CLASSES = 'only=logins,denied,auth,writes,snapshots'
 UNKNOWN = 1, 'unknown', 'unknown'
 NOBODY = 0, 'nobody', 'nobody'
+EARLY_STOP = 'authenticator-before-checkpoints', 'stop'
 
 
 class Answer:
@@ -268,6 +269,20 @@ def test_interruptions():
         claviger.reload(member)
         kill_authenticator()
 
+    def kill_before_checkpoints():
+        """The same, but the first authenticator has not even begun its work."""
+        member.stop()
+        configure(member, None)
+        position = os.path.getsize(member.log)
+        member.points.arm(*EARLY_STOP)
+        member.start()
+        claviger.wait_for(
+            lambda: EARLY_STOP[0] in member.log_since(position), 'the stop'
+        )
+        configure(member)
+        claviger.reload(member)
+        kill_authenticator()
+
     def reload_with(*all_options):
         for options in *all_options, CLASSES + ' reads=/pay/,/hr/':
             configure(member, options)
@@ -308,6 +323,7 @@ def test_interruptions():
         ),
         ('a run without the audit', run_without_audit, UNKNOWN, crashed),
         ('a start without it', hide_run_without_audit, UNKNOWN, crashed),
+        ('an early death', kill_before_checkpoints, UNKNOWN, crashed),
         ('a reload without it', lambda: reload_with(None), UNKNOWN, crashed),
         (
             'another filter',
@@ -469,7 +485,9 @@ def test_arguments():
 
 
 issuer = Issuer()
-cluster = claviger.Cluster(3, issuer.args, points=[claviger.HOLD], console=True)
+cluster = claviger.Cluster(
+    3, issuer.args, points=[claviger.HOLD, EARLY_STOP], console=True
+)
 for member in cluster:
     member.audit_path = member.dir + '/audit'
     configure(member)

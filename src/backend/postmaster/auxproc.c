@@ -342,6 +342,9 @@ fail(AuxProc *proc)
 	int64_t now = clock_monotonic_ms();
 
 	Assert(proc->pid == 0);
+	/* a successor cannot know what was audited before it */
+	if (proc == &procs[AUX_AUTHENTICATOR])
+		control_reports()->previous_start_ms = 0;
 	if (proc->started_ms > 0 && now - proc->started_ms >= LIFE_LONG_MS)
 		proc->pause_ms = 0;
 	else

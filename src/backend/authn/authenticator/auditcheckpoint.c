@@ -60,7 +60,6 @@ static struct
 	int64_t round_due_ms;
 	uint64_t modules_hash;
 	uint64_t nchanges;
-	int64_t previous_start_ms; /* 0: it is unknown, or was another process's */
 	Mark since; /* the end of the last checkpoint that was kept */
 
 	/* the checkpoint in progress */
@@ -81,9 +80,6 @@ static void on_written(void *unused, ErrCode error);
 void
 auditcheckpoint_begin(void)
 {
-	/* a successor cannot know what was audited before it */
-	me.previous_start_ms = control_reports()->previous_start_ms;
-	control_reports()->previous_start_ms = 0;
 	me.modules_hash = hash_modules();
 	request_checkpoint("start");
 }
@@ -201,6 +197,7 @@ begin_checkpoint(int64_t now_ms)
 static void
 write_checkpoint(void)
 {
+	const int64_t previous_start_ms = control_reports()->previous_start_ms;
 	Buf text = {0};
 
 	buf_printf(&text, ",\"rpc\":\"Control/Checkpoint\",\"reason\":\"%s\"",
@@ -214,8 +211,8 @@ write_checkpoint(void)
 	if (me.has_begun_round)
 		buf_printf(&text, ",\"watches_repeat\":true");
 	auditqueue_put_time(&text, "started", control_reports()->started_ms);
-	if (me.since.time_ms == 0 && me.nchanges == 0 && me.previous_start_ms != 0)
-		auditqueue_put_time(&text, "previous_start", me.previous_start_ms);
+	if (me.since.time_ms == 0 && me.nchanges == 0 && previous_start_ms != 0)
+		auditqueue_put_time(&text, "previous_start", previous_start_ms);
 	me.phase = PHASE_WRITING;
 	auditqueue_note_checkpoint(buf_bytes(&text), on_written);
 	buf_free(&text);

@@ -21,6 +21,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/guc.h"
+#include "utils/injection.h"
 #include "utils/priority.h"
 
 /* this layer and below */
@@ -63,6 +64,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	authconfig_choose_modules();
 	validate_begin();
 	auditqueue_begin();
+	(void) INJECTION_POINT("authenticator-before-checkpoints");
 	auditcheckpoint_begin();
 	/* the first wait takes the settings of a reload since the fork */
 	while (auxprocess_wait(sleep_ms))

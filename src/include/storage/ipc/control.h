@@ -216,9 +216,9 @@ typedef struct ControlReports
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
 	/*
-	 * by the postmaster, before any fork: DataDirStarts of datadir_lock().
-	 * After a crash the previous start is 0, and the first authenticator resets
-	 * it.
+	 * by the postmaster, while there is no authenticator: DataDirStarts of
+	 * datadir_lock().  The previous start is 0 after a crash, and once an
+	 * authenticator has failed.
 	 */
 	int64_t started_ms;
 	int64_t previous_start_ms;
