@@ -13,6 +13,7 @@ from claviger import path, wait_until
 from claviger.auth import access
 from claviger.auth.modulehost import Module
 from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.server import audit
 
 TAP = claviger.Tap()
 CHECK_AUDIT = os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit')
@@ -268,6 +269,48 @@ def test_slow_module():
     server.kill9()
 
 
+def test_change_of_sinks():
+    """A reload replaces the first of two sinks before it has responded."""
+
+    def choose(*names):
+        sinks = '; '.join('audit_log file=' + path(name) for name in names)
+        claviger.reload_settings(server, modules='"%s"' % sinks)
+        # a login shows that the authenticator has done all earlier work
+        server.login('root', 'root')
+
+    server = claviger.Server(
+        ['--module-timeout=60000', *claviger.CHEAP_LOGINS]
+    ).start()
+    access.set_up_auth(server)
+    token = claviger.token_of(server, 'root', 'root')
+    with audit.checkpoint(path('removed')):
+        choose('removed')
+    removed = claviger.child_pids(claviger.auxiliary(server, 'authentica'))
+    with audit.checkpoint(path('kept')):
+        choose('removed', 'kept')
+    for pid in removed:
+        os.kill(int(pid), signal.SIGSTOP)
+    choose('removed', 'kept')
+    server.get('under way', token=token)
+    server.login('root', 'root')
+    changed = audit.now()
+    with audit.checkpoint(path('added')):
+        choose('kept', 'added')
+        for pid in removed:
+            os.kill(int(pid), signal.SIGCONT)
+    TAP.equal(
+        keys_of('kept').count('under way'),
+        1,
+        'a sink that stays gets the events that were under way',
+    )
+    TAP.equal(
+        [c for c in audit.checkpoints(path('added')) if c['until'] < changed],
+        [],
+        'a new sink gets no checkpoint from before its time',
+    )
+    server.kill9()
+
+
 def test_denied_keepalive():
     """The stream has failed and waits for its event, while further messages
     have already arrived."""
@@ -336,5 +379,6 @@ test_few_writes()
 test_required()
 test_denied_keepalive()
 test_slow_module()
+test_change_of_sinks()
 test_keepalive()
 TAP.done()
