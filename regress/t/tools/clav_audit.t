@@ -283,6 +283,16 @@ def test_interruptions():
         claviger.reload(member)
         kill_authenticator()
 
+    def reload_before_authenticator():
+        """There is none until the member has a leader."""
+        cluster.stop()
+        configure(member, None)
+        member.launch()
+        cluster.wait(lambda: member.state() == 'waiting', 'a member that waits')
+        configure(member)
+        claviger.reload(member)
+        cluster.start()
+
     def reload_with(*all_options):
         for options in *all_options, CLASSES + ' reads=/pay/,/hr/':
             configure(member, options)
@@ -324,6 +334,7 @@ def test_interruptions():
         ('a run without the audit', run_without_audit, UNKNOWN, crashed),
         ('a start without it', hide_run_without_audit, UNKNOWN, crashed),
         ('an early death', kill_before_checkpoints, UNKNOWN, crashed),
+        ('an early reload', reload_before_authenticator, UNKNOWN, crashed),
         ('a reload without it', lambda: reload_with(None), UNKNOWN, crashed),
         (
             'another filter',

@@ -211,7 +211,7 @@ write_checkpoint(void)
 	if (me.has_begun_round)
 		buf_printf(&text, ",\"watches_repeat\":true");
 	auditqueue_put_time(&text, "started", control_reports()->started_ms);
-	if (me.since.time_ms == 0 && me.nchanges == 0 && previous_start_ms != 0)
+	if (me.since.time_ms == 0 && previous_start_ms != 0)
 		auditqueue_put_time(&text, "previous_start", previous_start_ms);
 	me.phase = PHASE_WRITING;
 	auditqueue_note_checkpoint(buf_bytes(&text), on_written);

@@ -216,12 +216,13 @@ typedef struct ControlReports
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
 	/*
-	 * by the postmaster, while there is no authenticator: DataDirStarts of
-	 * datadir_lock().  The previous start is 0 after a crash, and once an
-	 * authenticator has failed.
+	 * by the postmaster: DataDirStarts of datadir_lock().  The previous start
+	 * vouches for the audit since this start.  So it is 0 after a crash, once
+	 * an authenticator has failed, and before any child can see other
+	 * `modules`.
 	 */
 	int64_t started_ms;
-	int64_t previous_start_ms;
+	_Atomic int64_t previous_start_ms;
 	/* by the postmaster: the conditions that it has found */
 	_Atomic ConditionSet conditions;
 	/* by the postmaster: changes once a second while it accepts connections */
