@@ -269,8 +269,12 @@ def test_slow_module():
     server.kill9()
 
 
-def test_change_of_sinks():
-    """A reload replaces the first of two sinks before it has responded."""
+def test_change_of_sinks(is_event_first):
+    """A reload replaces the first of two sinks before it has responded.  If the
+    event comes first, the checkpoint still waits for it; otherwise the sinks
+    have both."""
+    order = 'event' if is_event_first else 'checkpoint'
+    removed, kept, added = (order + suffix for suffix in ('1', '2', '3'))
 
     def choose(*names):
         sinks = '; '.join('audit_log file=' + path(name) for name in names)
@@ -278,35 +282,41 @@ def test_change_of_sinks():
         # a login shows that the authenticator has done all earlier work
         server.login('root', 'root')
 
+    def send_event():
+        server.get('under way', token=token)
+        server.login('root', 'root')
+
     server = claviger.Server(
         ['--module-timeout=60000', *claviger.CHEAP_LOGINS]
     ).start()
     access.set_up_auth(server)
     token = claviger.token_of(server, 'root', 'root')
-    with audit.checkpoint(path('removed')):
-        choose('removed')
-    removed = claviger.child_pids(claviger.auxiliary(server, 'authentica'))
-    with audit.checkpoint(path('kept')):
-        choose('removed', 'kept')
-    for pid in removed:
+    with audit.checkpoint(path(removed)):
+        choose(removed)
+    pids = claviger.child_pids(claviger.auxiliary(server, 'authentica'))
+    with audit.checkpoint(path(kept)):
+        choose(removed, kept)
+    for pid in pids:
         os.kill(int(pid), signal.SIGSTOP)
-    choose('removed', 'kept')
-    server.get('under way', token=token)
-    server.login('root', 'root')
+    if is_event_first:
+        send_event()
+    choose(removed, kept)
+    if not is_event_first:
+        send_event()
     changed = audit.now()
-    with audit.checkpoint(path('added')):
-        choose('kept', 'added')
-        for pid in removed:
+    with audit.checkpoint(path(added)):
+        choose(kept, added)
+        for pid in pids:
             os.kill(int(pid), signal.SIGCONT)
     TAP.equal(
-        keys_of('kept').count('under way'),
+        keys_of(kept).count('under way'),
         1,
-        'a sink that stays gets the events that were under way',
+        order + ' first: a sink that stays gets the event that was under way',
     )
     TAP.equal(
-        [c for c in audit.checkpoints(path('added')) if c['until'] < changed],
+        [c for c in audit.checkpoints(path(added)) if c['until'] < changed],
         [],
-        'a new sink gets no checkpoint from before its time',
+        order + ' first: a new sink gets no checkpoint from before its time',
     )
     server.kill9()
 
@@ -379,6 +389,7 @@ test_few_writes()
 test_required()
 test_denied_keepalive()
 test_slow_module()
-test_change_of_sinks()
+test_change_of_sinks(is_event_first=False)
+test_change_of_sinks(is_event_first=True)
 test_keepalive()
 TAP.done()

@@ -291,6 +291,7 @@ def test_interruptions():
         cluster.wait(lambda: member.state() == 'waiting', 'a member that waits')
         configure(member)
         claviger.reload(member)
+        assert not claviger.auxiliary(member, 'authentica')
         cluster.start()
 
     def reload_with(*all_options):

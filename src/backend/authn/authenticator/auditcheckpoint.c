@@ -11,9 +11,10 @@
  *                                earlier events
  *
  * The event has the number of losses from the beginning of its period until it
- * is written.  A sink adds its filter, so a period has a known filter at each
- * end.  If the modules have changed twice, there was a third one between, and
- * the checkpoint vouches for nothing.
+ * is written.  It goes only to the sinks that were chosen at "until", and each
+ * adds its filter, so a period has a known filter at each end.  If the modules
+ * have changed twice, there was a third one between, and the checkpoint vouches
+ * for nothing.
  *
  * doc/reference/audit-events.md has the fields, and
  * doc/internals/design/audit.md the reasons.
@@ -70,6 +71,7 @@ static struct
 } me;
 
 static void request_checkpoint(const char *reason);
+static void cancel_checkpoint(void);
 static uint64_t hash_modules(void);
 static bool has_sink(void);
 static void begin_checkpoint(int64_t now_ms);
@@ -90,8 +92,12 @@ auditcheckpoint_reload(void)
 {
 	const uint64_t hash = hash_modules();
 
-	me.nchanges += hash != me.modules_hash;
-	me.modules_hash = hash;
+	if (hash != me.modules_hash)
+	{
+		me.modules_hash = hash;
+		me.nchanges++;
+		cancel_checkpoint();
+	}
 	request_checkpoint("reload");
 }
 
@@ -116,8 +122,7 @@ auditcheckpoint_work(void)
 void
 auditcheckpoint_end(void)
 {
-	if (me.phase == PHASE_FLUSHING)
-		me.phase = PHASE_IDLE;
+	cancel_checkpoint();
 	me.reason = "stop";
 	me.due_ms = 0;
 	(void) auditcheckpoint_work();
@@ -129,6 +134,14 @@ request_checkpoint(const char *reason)
 {
 	me.reason = reason;
 	me.due_ms = me.round_due_ms = 0;
+}
+
+/* Give up the checkpoint in progress, unless the sinks have it already. */
+static void
+cancel_checkpoint(void)
+{
+	if (me.phase == PHASE_FLUSHING)
+		me.phase = PHASE_IDLE;
 }
 
 /* A digest of the setting `modules`, as it is in force. */
@@ -200,6 +213,7 @@ write_checkpoint(void)
 	const int64_t previous_start_ms = control_reports()->previous_start_ms;
 	Buf text = {0};
 
+	Assert(me.nchanges == me.until.nchanges);
 	buf_printf(&text, ",\"rpc\":\"Control/Checkpoint\",\"reason\":\"%s\"",
 			   me.current_reason);
 	put_members(&text);
@@ -245,22 +259,14 @@ put_members(Buf *out)
 	store_unpin();
 }
 
-/*
- * After a failure, the next checkpoint covers this period too.  If the modules
- * have changed since "until", the event may have the filter of a later time.
- * The next period must not begin with that.
- */
+/* After a failure, the next checkpoint covers this period too. */
 static void
 on_written(void *unused, ErrCode error)
 {
 	Assert(me.phase == PHASE_WRITING);
 	me.phase = PHASE_IDLE;
 	if (error == ERR_NONE)
-	{
 		me.since = me.until;
-		if (me.nchanges != me.until.nchanges)
-			me.nchanges++;
-		return;
-	}
-	me.due_ms = clock_earlier(me.due_ms, clock_monotonic_ms() + RETRY_MS);
+	else
+		me.due_ms = clock_earlier(me.due_ms, clock_monotonic_ms() + RETRY_MS);
 }

@@ -217,9 +217,9 @@ typedef struct ControlReports
 	_Atomic MasterKeyState master_key; /* by the admin worker */
 	/*
 	 * by the postmaster: DataDirStarts of datadir_lock().  The previous start
-	 * vouches for the audit since this start.  So it is 0 after a crash, once
-	 * an authenticator has failed, and before any child can see other
-	 * `modules`.
+	 * vouches for the audit since this start, so it is 0 after a crash.  It is
+	 * cleared when an authenticator fails, and by a reload that changes
+	 * `modules`, before the children see the change.
 	 */
 	int64_t started_ms;
 	_Atomic int64_t previous_start_ms;
