@@ -294,8 +294,9 @@ def test_change_of_sinks(is_event_first):
     with audit.checkpoint(path(removed)):
         choose(removed)
     pids = claviger.child_pids(claviger.auxiliary(server, 'authentica'))
-    with audit.checkpoint(path(kept)):
+    with audit.checkpoint(path(removed)), audit.checkpoint(path(kept)):
         choose(removed, kept)
+    server.login('root', 'root')
     for pid in pids:
         os.kill(int(pid), signal.SIGSTOP)
     if is_event_first:
@@ -304,7 +305,7 @@ def test_change_of_sinks(is_event_first):
     if not is_event_first:
         send_event()
     changed = audit.now()
-    with audit.checkpoint(path(added)):
+    with audit.checkpoint(path(kept)), audit.checkpoint(path(added)):
         choose(kept, added)
         for pid in pids:
             os.kill(int(pid), signal.SIGCONT)
@@ -317,6 +318,12 @@ def test_change_of_sinks(is_event_first):
         [c for c in audit.checkpoints(path(added)) if c['until'] < changed],
         [],
         order + ' first: a new sink gets no checkpoint from before its time',
+    )
+    before, after = audit.checkpoints(path(kept))[-2:]
+    TAP.equal(
+        after.get('since'),
+        before['until'],
+        order + ' first: the sink that stays has no gap',
     )
     server.kill9()
 
