@@ -76,9 +76,10 @@ def estimate(member):
     return claviger.metric(member, 'claviger_tables_reclaimable_bytes')
 
 
-def check_defragmentation(member, what):
-    """The oracle is the change in the size of the files."""
-    claviger.wait_until(lambda: gap(member) > MIB, 20)
+def check_defragmentation(member, what, least=MIB):
+    """The oracle is the change in the size of the files.  A gap of `least`
+    shows that the compaction has reached them."""
+    claviger.wait_until(lambda: gap(member) >= least, 20)
     promised, before = gap(member), volumes.run_bytes(member)
     member.call('Maintenance/Defragment')
     released, rest = before - volumes.run_bytes(member), gap(member)
@@ -146,7 +147,12 @@ def test_gap():
         "the console's table storage matches Status",
     )
     member.kill9()
-    check_defragmentation(member.start(), 'a large table after a crash')
+    # the compaction is repeated, and a checkpoint may publish a part of it
+    check_defragmentation(
+        member.start(),
+        'a large table after a crash',
+        least=status.dbSize - status.dbSizeInUse,
+    )
     member.stop()
 
 
