@@ -128,7 +128,8 @@ typedef struct RowLabel
 } RowLabel;
 
 #define ROW_LABEL(Row, label, user) \
-	{ROW_COLUMN_NUMBER(Row, label), ROW_COLUMN_NUMBER(Row, user)}
+	{.column = ROW_COLUMN_NUMBER(Row, label), \
+	 .user_column = ROW_COLUMN_NUMBER(Row, user)}
 
 typedef struct RowSource RowSource;
 
