@@ -63,6 +63,11 @@ EVIDENT = re.compile(
     r'^42P21|pg_size_pretty\(\w+\) is not unique'
     r'|text\[\].* character varying\[\]|character varying\[\].* text\[\]'
 )
+# PostgreSQL's right() overflows when it negates the smallest integer
+CORRECTIONS = """
+    SET search_path = public, pg_catalog;
+    CREATE FUNCTION "right"(text, integer) RETURNS text IMMUTABLE STRICT
+        RETURN pg_catalog.right($1, greatest($2, -2147483647))"""
 # what may keep either of two equal values, or put either first
 MAY_CHOOSE = re.compile(
     r'(SELECT |\()DISTINCT|UNION|EXCEPT|INTERSECT| BY |\b(min|max)\('
@@ -172,6 +177,15 @@ def spelled_alike(result, oids, is_ours, is_ordered, by_value):
     )
 
 
+def groups_by_joined_column(query, error):
+    """If USING has to cast its column, PostgreSQL does not see in a subquery
+    that the query is grouped by that column."""
+    column = re.search(r'subquery uses ungrouped column "\w+\.(\w+)"', error)
+    return column and re.search(
+        r'USING \({0}\).* GROUP BY ([\w.]+, )*{0}\b'.format(column[1]), query
+    )
+
+
 def judge(query, is_ordered, got, right):
     """The outcome for the console's answer and PostgreSQL's."""
     is_wrong = isinstance(right, console.Refused)
@@ -184,6 +198,8 @@ def judge(query, is_ordered, got, right):
         if not right.position and MAY_SKIP.search(query):
             if right.code.startswith(('21', '22', '0A')):
                 return 'listed'
+        if groups_by_joined_column(query, str(right)):
+            return 'listed'
         return 'listed' if EVIDENT.search(str(right)) else 'different'
 
     def is_alike(by_value):
@@ -233,6 +249,7 @@ def main():
     ours.ask(CONTENTS)
     with postgres() as theirs:
         print('# ' + theirs.value('SELECT version()'))
+        theirs.ask(CORRECTIONS)
         tables = copy_tables(ours, theirs)
         found = search(ours, theirs, tables, claviger.scaled(20000))
         counts = found.outcomes
