@@ -319,10 +319,10 @@ def test_change_of_sinks(is_event_first):
         [],
         order + ' first: a new sink gets no checkpoint from before its time',
     )
-    before, after = audit.checkpoints(path(kept))[-2:]
+    checkpoints = audit.checkpoints(path(kept))
     TAP.equal(
-        after.get('since'),
-        before['until'],
+        [each.get('since') for each in checkpoints[1:]],
+        [each['until'] for each in checkpoints[:-1]],
         order + ' first: the sink that stays has no gap',
     )
     server.kill9()

@@ -199,7 +199,7 @@ def judge(query, is_ordered, got, right):
             if right.code.startswith(('21', '22', '0A')):
                 return 'listed'
         if groups_by_joined_column(query, str(right)):
-            return 'listed'
+            return 'grouped'
         return 'listed' if EVIDENT.search(str(right)) else 'different'
 
     def is_alike(by_value):
@@ -277,7 +277,9 @@ def main():
             '%.1f%%' % (100 * share),
         )
         TAP.ok(
-            counts['listed'] < counts['same'] / 20,
+            counts['listed'] < counts['same'] / 20
+            # a missing check would look like this case, so it must be very rare
+            and counts['grouped'] <= 1 + counts['same'] / 50000,
             'few queries need the list of differences',
         )
 
