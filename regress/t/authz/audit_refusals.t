@@ -190,6 +190,11 @@ TAP.equal(
     300,
     'each read that only permissive mode allows has its denial event',
 )
+# The refusal of a hashed password waits as long as the slowest recent hash
+# took, so on a busy machine, such logins are no flood.  A server that issues no
+# tokens refuses every login at once.
+server.args += ['--auth-token=']
+server.restart()
 for address, n in ('127.0.0.5', 800), ('127.0.0.6', 1):
     send(address, LOGIN, n, name='root', password='wrong')
 server.stop()
