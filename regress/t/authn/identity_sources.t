@@ -16,6 +16,7 @@ from claviger.auth.certs import openssl
 from claviger.auth.jwts import sign_rs256, url64
 from claviger.auth.webservice import Service, make_certificates
 from claviger.client import console, httpconn
+from claviger.client.rawgrpc import Call, Connection, error_of_call
 
 TAP = claviger.Tap()
 RESERVED = {'root', 'clav_snapshot', 'clav_console'}
@@ -522,9 +523,21 @@ def test_withdrawal():
         )
         ROOT.ask('REVOKE %s FROM app' % role)
     configure('host all all %s\nhost all all naughty' % service('a?error'))
-    client = claviger.Client(SERVER, token='naughty-token-of-forgotten')
-    client.range(b'a')
-    claviger.wait_until(lambda: claviger.text_of(lambda: client.range(b'a')))
+    # the cases above may have used up the log lines of 127.0.0.1
+    connection = Connection(SERVER.port, source='127.0.0.2')
+
+    def read_again():
+        return error_of_call(
+            Call(
+                connection,
+                'etcdserverpb.KV/Range',
+                'naughty-token-of-forgotten',
+                key=b'a',
+            )
+        )
+
+    assert read_again() is None
+    claviger.wait_until(read_again)
     TAP.ok(
         claviger.wait_until(
             lambda: 'a token of user forgotten is no longer valid'
@@ -532,6 +545,7 @@ def test_withdrawal():
         ),
         "a recheck notices that an issuer has forgotten its token, although another issuer fails",
     )
+    connection.close()
 
 
 def test_deferral():
