@@ -154,8 +154,8 @@ $(BUILDDIR)/regress/%.o: CPPFLAGS_ALL += $(CPPFLAGS_REGRESS)
 # Optimizing a unit test's own code takes longer than running it.
 $(BUILDDIR)/regress/unit/%.o: OPTIMIZE += $(if $(COVERAGE),,-Og)
 
-# The files that a failed test keeps in logs/ can have any name.
--include $(shell find $(BUILDDIR) -path $(BUILDDIR)/logs -prune -o -name '*.d' -type f -print 2>/dev/null)
+# Only where our objects are: tests keep other trees and their files in $(BUILDDIR).
+-include $(shell find $(addprefix $(BUILDDIR)/,gen regress src) -name '*.d' -type f 2>/dev/null)
 
 # Before the first compilation: name each missing library, and its package.
 FIND_LIBRARIES = CC='$(CC) $(CPPFLAGS)' PKG_CONFIG='$(PKG_CONFIG)' src/tools/find-libraries $(LIBRARIES)
